@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// The command of the installed package. Plain CommonJS that any Node understands, so that one too old says what to do in one
-// line instead of failing on the first thing that it does not know.
+// Entry point of the installed package. It is plain CommonJS that every Node version can parse, so an outdated Node
+// prints a one-line explanation instead of failing on unknown syntax.
 'use strict'
 
 const { engines } = require('../package.json')

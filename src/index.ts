@@ -1,5 +1,8 @@
-/** tidelog inside a program: a broker that Kafka clients reach, or the log by itself. See docs/embedding.md. */
-// For programs in TypeScript that have no types of Node themselves.
+/**
+ * The API for embedding tidelog in a program: a broker that Kafka clients connect to, or only the log. See
+ * docs/embedding.md.
+ */
+// For TypeScript programs that do not include Node's types themselves.
 /// <reference types="node" preserve="true" />
 import './embed/check-node.ts'
 

@@ -1,5 +1,8 @@
-/** Queues of a remote broker or cluster, over HTTP. This loads none of the broker. See docs/queues.md. */
-// For programs in TypeScript that have no types of Node themselves.
+/**
+ * The client for the queues of a remote broker or cluster, over HTTP. It loads none of the broker's code. See
+ * docs/queues.md.
+ */
+// For TypeScript programs that do not include Node's types themselves.
 /// <reference types="node" preserve="true" />
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'

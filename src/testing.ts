@@ -1,5 +1,5 @@
 /** For tests of programs that use Kafka: a whole cluster in the test's own process. See docs/embedding.md. */
-// For programs in TypeScript that have no types of Node themselves.
+// Provides Node's types to TypeScript programs that do not include them.
 /// <reference types="node" preserve="true" />
 import './embed/check-node.ts'
 

@@ -71,26 +71,29 @@ export interface BrokerOptions {
   readonly storage: Storage
   readonly clock: Clock
   readonly random: Random
-  /** For doors that hand out records one by one, and so have to decompress them. */
+  /** Decompresses batches for the gateway, which returns individual records. */
   readonly compute: Compute
   readonly configs: BrokerConfigs
-  /** In place of the rules in the metadata, for tests. */
+  /** Replaces the ACLs in the metadata, for tests. */
   readonly access?: Access
-  /** To the brokers of other nodes; null for a node that never has any. */
+  /** Sends requests to the brokers of other nodes. Null for a node that never has peers. */
   readonly calls?: Calls | null
-  /** In place of the limit on the memory of queues, for tests. */
+  /** Overrides the memory limit of queues, for tests. */
   readonly queueBytesMax?: number
   /** In place of the coordinators' default limits, for the simulator. */
   readonly bounds?: Partial<CoordinatorBounds & TransactionBounds>
-  /** Told of what a handler threw; the client gets UNKNOWN_SERVER_ERROR. For the log. */
+  /** Called for logging when a handler throws. The client gets UNKNOWN_SERVER_ERROR. */
   readonly onFault?: (error: unknown, request: RequestFacts) => void
-  /** Told of what is odd in what was stored. For the log. */
+  /** Called for logging when stored data shows an anomaly. */
   readonly onReport?: (what: string) => void
-  /** Told of what becomes of topics, records and groups. For the log. */
+  /** Called for logging with events of topics, records and groups. */
   readonly onEvent?: (event: BrokerEvent) => void
-  /** Looks at each request before its handler does, and may answer in its place. For tests of programs with the broker inside. */
+  /**
+   * Inspects each request before its handler, and may respond instead of it. For tests of programs that embed the
+   * broker.
+   */
   readonly intercept?: Intercept
-  /** An invariant is broken, or the disk, while no request was there to fail by it: the process must stop. */
+  /** Called when an invariant violation or a disk failure occurs outside any request. The process must stop. */
   readonly onFatal?: (error: unknown) => void
 }
 
@@ -243,10 +246,10 @@ export function assembleBroker(given: BrokerOptions): Broker {
 
 const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler.api.key, handler]))
 
-/** As rules have it: without the slash that Kafka writes before it. */
+/** Strips the leading slash of Kafka's client host notation, because ACLs store the address without it. */
 const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')
 
-/** Partitions wherever they are led, and the groups of this node alone. */
+/** Returns a gateway that reads partitions from any leader, but accesses only the groups that this node coordinates. */
 function cursorDoor(parts: DoorParts, local: LocalRouting): CursorDoor {
   const door = new Door(parts, peerConnection.principal)
   const here = new Door({ ...parts, routing: local }, peerConnection.principal)
@@ -261,7 +264,7 @@ function cursorDoor(parts: DoorParts, local: LocalRouting): CursorDoor {
   }
 }
 
-/** Calls to this node itself need no connection. */
+/** Wraps `others` so that calls to this node itself are handled directly, without a connection. */
 function callsTo(self: NodeId, others: Calls, broker: () => Broker, onFatal: (error: unknown) => void): Calls {
   const callSelf = async (frame: Rope) => {
     try {

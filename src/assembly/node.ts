@@ -63,7 +63,7 @@ export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): E
   }
 }
 
-/** Recovers whatever the disk holds. */
+/** Opens the engine and the broker, after crash recovery of the disk. */
 export function openEngine({ io, settings, hooks: given, onFatal, cluster }: NodeOptions): Promise<Engine> {
   const hooks = { ...given, fail: onFatal }
   if (cluster === undefined) return Engine.open(io, settings, hooks)
@@ -113,13 +113,15 @@ export class BrokerNode implements AsyncDisposable {
     whenRefused.catch(this.#onFatal)
   }
 
-  /** Writers, coordinators and Raft's lead go to other nodes, while clients are still answered here. */
+  /**
+   * Moves partition leadership, coordinators and Raft leadership to other nodes, while this node still serves clients.
+   */
   async handOver(): Promise<void> {
     await this.broker.handOver()
     await this.engine.handOver()
   }
 
-  /** Answers what waits, then makes durable what is in flight. */
+  /** Responds to waiting requests, then makes in-flight writes durable. */
   async close(): Promise<void> {
     await this.broker.close()
     await this.engine.close()

@@ -1,9 +1,11 @@
 /**
- * Backups of a running node: the files as they are at one moment, given out piece by piece. What is given out is what a power loss at that
- * moment would have left, so whoever starts from it starts as after a power loss: every partition, group and transaction of the same
- * moment. Nobody waits for it; `keeping-disk.ts` says how.
+ * Backups of a running node: a point-in-time view of its files (a `Moment`), served in pieces. The view equals what a
+ * power loss at that time would have left on disk. A node that starts from it runs normal crash recovery, and all its
+ * partitions, groups and transactions are from the same point in time. A backup does not block writes;
+ * `keeping-disk.ts` explains how.
  *
- * One moment at a time. It ends when it is told to, when nobody has asked for a minute, or when the disk needs the room.
+ * Only one backup runs at a time. It ends on request, after a minute without a request from the client, or when the
+ * disk needs the space.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { systemCode } from '../base/errors.ts'
@@ -16,7 +18,7 @@ import { readWholeFile } from '../log/whole-file.ts'
 import type { KeepingDisk } from './keeping-disk.ts'
 
 export interface BackupFile extends FileNow {
-  /** Of files that are replaced as a whole: what was in it. */
+  /** The file's content at the time of the backup. Set only for files that are replaced as a whole. */
   readonly content?: Buffer
 }
 
@@ -26,18 +28,21 @@ export interface Moment {
   readonly files: readonly BackupFile[]
 }
 
-/** From where on somebody wants a file, by its place in the list. */
+/** A request for one file from `position` onwards. `file` is the index in the backup's file list. */
 export interface Wanted {
   readonly file: number
   readonly position: number
-  /** Of what he has up to there; null where he need not be asked. Where it is another, he gets the file from its beginning. */
+  /**
+   * Checksum of the bytes that the client already has before `position`; null skips the comparison. On a mismatch the
+   * client gets the file from its beginning.
+   */
   readonly checksumBefore?: number | null
 }
 
 export interface Piece {
   readonly file: number
   readonly position: number
-  /** How much there is of the file; -1 where it was on its way out already, and is not missed. */
+  /** Length of the file in the backup, or -1 if the file was already being deleted and the backup does not need it. */
   readonly end: number
   readonly bytes: Buffer
   readonly checksum: number
@@ -52,7 +57,7 @@ export interface BackupsParts {
   readonly clock: Clock
   readonly random: Random
   readonly turns: BackgroundTurns
-  /** In one turn. */
+  /** Lists the node's files synchronously, so that the list reflects one point in time. */
   readonly files: () => readonly FileNow[]
 }
 
@@ -65,12 +70,15 @@ interface Current extends Moment {
 }
 
 const idleMsMax = 60_000
-/** Of the free room, for files that would be gone by now. */
+/** Share of the free disk space that deleted files may occupy while they are kept for a backup. */
 const goneShare = 0.25
 const pieceBytesMax = 2 << 20
-/** While somebody produces. */
+/** Size limit of a response while producers are writing. */
 const sharedBytesMax = 1 << 20
-/** For each millisecond until the next question: the client's disk has only part of it. */
+/**
+ * Milliseconds of delay for each millisecond between a response and the next request, so that the client uses only part
+ * of its disk's time.
+ */
 const restPerAnswer = 1
 const wantedMax = 1_000
 const rootFiles = /^(identity|metadata|checkpoint\.\d+)$/
@@ -80,7 +88,7 @@ export class Backups {
   readonly #parts: BackupsParts
   readonly #pace: BackgroundPace
   #current: Current | null = null
-  /** When what was kept for the last one is gone: long files take their time. */
+  /** Resolves when the files kept for the previous backup are deleted, which is slow for large files. */
   #released: Promise<void> = Promise.resolve()
   #isBeginning = false
 
@@ -104,7 +112,7 @@ export class Backups {
     const { disk, clock, random } = this.#parts
     await disk.prepare()
     const { freeBytes } = await disk.space()
-    // From here to the first wait lies the moment.
+    // The code from here to the next `await` runs synchronously and defines the backup's point in time.
     const now = this.#parts.files()
     const current: Current = {
       id: random.bytes(6).readUIntBE(0, 6),
@@ -126,15 +134,16 @@ export class Backups {
     return current
   }
 
-  /** In an order that stays. */
+  /** Returns the backup's files, always in the same order. */
   files(id: number): readonly BackupFile[] | Refusal {
     const current = this.#use(id)
     return 'refusal' in current ? current : current.files
   }
 
   /**
-   * Files in the order of `wanted`, as many bytes as an answer has room for. Who gets them writes them, often to this very disk: while
-   * somebody produces he gets less at a time, and each answer after a rest for what he did with the one before.
+   * Reads files in the order of `wanted`, up to the size limit of a response. The client often writes them to this same
+   * disk. So while producers are writing, responses are smaller, and each is delayed by the time that the client spent
+   * on the previous one.
    */
   async read(id: number, wanted: readonly Wanted[]): Promise<readonly Piece[] | Refusal> {
     const current = this.#use(id)
@@ -158,12 +167,12 @@ export class Backups {
     return pieces
   }
 
-  /** Lets go of what was kept for it. */
+  /** Ends the backup and deletes the files that were kept for it. */
   async end(id: number): Promise<void> {
     if (this.#current?.id === id) await this.#end()
   }
 
-  /** The node needs the room. */
+  /** Abandons the current backup because the node needs the disk space. */
   lose(why: string): void {
     const current = this.#current
     if (current === null || current.lost !== null) return
@@ -209,7 +218,7 @@ export class Backups {
       if (count === 0) break
       checksum = crc32c(piece.subarray(0, count), checksum)
       at += count
-      // However long it takes, somebody waits for it.
+      // The client is waiting for this checksum, so the backup must not expire as idle meanwhile.
       if (this.#current !== null) this.#current.usedAtMs = this.#parts.clock.monotonicMs()
     }
     return checksum
@@ -228,7 +237,7 @@ export class Backups {
     return { refusal: `the broker could not keep the files for this backup: ${lost ?? 'it has ended'}` }
   }
 
-  /** Ends it when nobody has asked for so long. */
+  /** Ends the backup after `idleMsMax` without a request. */
   #watch(current: Current): void {
     const { clock } = this.#parts
     const leftMs = current.usedAtMs + idleMsMax - clock.monotonicMs()
@@ -244,13 +253,16 @@ export class Backups {
     await this.#released
   }
 
-  /** What cannot be removed now goes with the next start. */
+  /** Errors are ignored: the next start removes the files that cannot be removed now. */
   async #release(): Promise<void> {
     await this.#parts.disk.release().catch(() => {})
   }
 }
 
-/** Identity, metadata and checkpoints: small, and replaced as a whole. Who replaces them waits for this. */
+/**
+ * Reads the identity, metadata and checkpoint files, which are small and replaced as a whole. Replacements wait until
+ * this has finished.
+ */
 async function readRoot(disk: Disk): Promise<BackupFile[]> {
   for (;;) {
     const found: BackupFile[] = []
@@ -262,7 +274,7 @@ async function readRoot(disk: Disk): Promise<BackupFile[]> {
       })
       if (content !== null) found.push({ path: name, end: content.length, bytes: content.length, content })
     }
-    // One that was on its way out has another in its place.
+    // A listed file that has disappeared was replaced by a newer one, so list the directory again.
     if (found.length === names.length) return found
   }
 }

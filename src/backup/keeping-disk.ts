@@ -1,30 +1,32 @@
 /**
- * A disk that can keep files as they are at one moment, while everybody goes on with them. Nobody waits for that: a file that is removed
- * goes to a folder of its own instead, and leaves its name free. Files only grow behind what is kept of them; those that are replaced
- * as a whole, in the data directory itself, are small and are read at once.
+ * A `Disk` wrapper that preserves a point-in-time view of files for a backup without blocking writers. A file that is
+ * removed during the backup is moved to a separate folder instead, which frees its name. Files are append-only beyond
+ * their recorded size. The exceptions are the files at the top of the data directory, which are replaced as a whole;
+ * they are small and are read immediately.
  *
- * What it costs is room, for what would be gone by now. Past its bound the moment is given up, and the files go.
+ * The cost is disk space for files that would otherwise be deleted. Above a limit, the backup is abandoned and the
+ * files are deleted.
  */
 import { systemCode } from '../base/errors.ts'
 import type { Disk, DiskFile, DiskSpace, OpenMode } from '../io/disk.ts'
 
-/** Where removed files stay until the moment ends. A process that was killed leaves it to the next start. */
+/** Folder that holds removed files until the backup ends. After a kill, the next start cleans it up. */
 export const keptFolder = 'kept'
 
 interface Kept {
   readonly bytes: number
-  /** Where it is. */
+  /** The file's current path. */
   place: string
-  /** On its way to another place; never rejects. */
+  /** Set while the file is being moved to `keptFolder`. Never rejects. */
   moving: Promise<void> | null
 }
 
 export interface Keeping {
-  /** By path, with their sizes. */
+  /** The files to keep: size by path. */
   readonly files: ReadonlyMap<string, number>
-  /** Of files that are gone by now. */
+  /** Limit on the total size of files that were removed but are still kept. */
   readonly goneBytesMax: number
-  /** Told once, when the files cannot be kept any longer, with the reason. */
+  /** Called once, with the reason, when the files can no longer be kept. */
   readonly onLost: (why: string) => void
 }
 
@@ -34,19 +36,19 @@ export class KeepingDisk implements Disk {
   #keeping: Keeping | null = null
   #goneBytes = 0
   #places = 0
-  /** While the files of the data directory itself are read, they are not replaced. */
+  /** Set while the files at the top of the data directory are being read. Changes to them wait for it. */
   #reading: Promise<unknown> | null = null
 
   constructor(disk: Disk) {
     this.#disk = disk
   }
 
-  /** Before anything is kept. */
+  /** Creates `keptFolder`. Call it before `keep`. */
   prepare(): Promise<void> {
     return this.#disk.makeDirectory(keptFolder)
   }
 
-  /** From now on; in one turn with whoever knows which files there are. */
+  /** Starts keeping the given files. The caller must list them and call this without an `await` in between. */
   keep(keeping: Keeping): void {
     this.#kept.clear()
     this.#keeping = keeping
@@ -54,7 +56,10 @@ export class KeepingDisk implements Disk {
     for (const [path, bytes] of keeping.files) this.#kept.set(path, { bytes, place: path, moving: null })
   }
 
-  /** Has nobody change the files of the data directory itself until `task` is done, which begins at once. */
+  /**
+   * Runs `task` immediately, and delays all changes to the files at the top of the data directory until it has
+   * finished.
+   */
   async holdingRoot<T>(task: (disk: Disk) => Promise<T>): Promise<T> {
     const reading = task(this.#disk)
     const settled = reading.catch(() => {})
@@ -66,7 +71,9 @@ export class KeepingDisk implements Disk {
     }
   }
 
-  /** The file as it was kept; null where it was on its way out already. The caller closes it. */
+  /**
+   * Opens the kept version of a file. Returns null if the file was already being deleted. The caller closes the file.
+   */
   async openKept(path: string): Promise<DiskFile | null> {
     for (;;) {
       const kept = this.#kept.get(path)
@@ -77,18 +84,18 @@ export class KeepingDisk implements Disk {
         if (systemCode(error) === 'ENOENT') return null
         throw error
       })
-      // Another file may have its name by now.
+      // If the file was moved during the open, a different file may now have that path, so try again.
       if (kept.place === place && kept.moving === null) return file
       await file?.close()
     }
   }
 
-  /** Nothing is kept any more. The folder stays: somebody may be on the way there. */
+  /** Stops keeping files and deletes the moved ones. The folder stays, because a move into it may be in progress. */
   async release(): Promise<void> {
     this.#keeping = null
     const kept = [...this.#kept]
     this.#kept.clear()
-    // One on its way finds out by itself.
+    // A file that is being moved is deleted by `#move` when the move completes.
     for (const [path, { moving, place }] of kept) if (moving === null && place !== path) await this.#disk.remove(place)
   }
 
@@ -148,7 +155,7 @@ export class KeepingDisk implements Disk {
       await this.#disk.rename(path, place)
     } catch (error) {
       if (systemCode(error) === 'ENOENT') return
-      // Whoever removes a file from a full disk must get its room.
+      // The move failed, so delete the file: a removal from a full disk must free its space.
       if (keeping === this.#keeping) keeping?.onLost((error as Error).message)
       return this.#disk.remove(path)
     }
@@ -156,7 +163,7 @@ export class KeepingDisk implements Disk {
     this.#goneBytes += kept.bytes
     if (keeping !== null && keeping === this.#keeping && this.#goneBytes > keeping.goneBytesMax)
       keeping.onLost(`the broker has since deleted ${this.#goneBytes} bytes that it had to keep for the backup`)
-    // The moment may have ended, just now or meanwhile, and left this one out.
+    // If the backup ended during the move, `release` skipped this file, so delete it here.
     if (this.#kept.get(path) !== kept) await this.#disk.remove(place)
   }
 }

@@ -1,31 +1,34 @@
 /**
- * Memory for large stretches of bytes, used again once nobody holds it. Fresh memory for each is dear twice: the system hands out
- * its pages one by one, and the garbage collector looks through the whole heap to get rid of it.
+ * A pool of large, reference-counted buffers. Allocating a fresh buffer each time has two costs: the kernel faults its
+ * pages in one by one, and the garbage collector scans the whole heap to free it.
  *
- * Bound: what lies idle is at most `idleBytesMax`, and what is more goes back to the system at once; what is lent is bounded by those
- * who take it. A buffer that somebody never gives back is left to the garbage collector.
+ * Bound: idle buffers total at most `idleBytesMax`, and the excess is returned to the system immediately. Callers must
+ * bound what they borrow. A buffer that is never given back is garbage-collected.
  */
 import { invariant } from './invariant.ts'
 import { withinBudget } from './memory-budget.ts'
 
-/** Larger ones are rare, and would push many others out. */
+/** Larger buffers are not pooled: they are rare and would evict many others. */
 const pooledBytesMax = 4 << 20
 export const pooledBytesMin = 4 * 1024
-/** What memory is filled with that nobody should look at any more, where that is asked for. */
+/** Byte that overwrites released memory when wiping is enabled. */
 export const wipedByte = 0xdb
 
-/** By the memory itself, so that whoever is given a view of it can hold it. */
+/** Finds a pooled buffer by its underlying memory, so that code which has only a view can hold the buffer. */
 const byMemory = new WeakMap<ArrayBufferLike, PooledBuffer>()
 
 export class BufferPool {
   readonly #idleBytesMax: number
   readonly #wipes: boolean
-  /** By their size: the size that nobody has used for longest is first, and of each the longest idle. */
+  /**
+   * Idle buffers by size. The least recently used size comes first, and within a size the buffer that has been idle
+   * longest.
+   */
   readonly #idle = new Map<number, PooledBuffer[]>()
   #idleBytes = 0
   #lentBytes = 0
 
-  /** `wipes`: overwrites what is given back, so that a test sees who still looks at it. */
+  /** `wipes`: overwrite released buffers, so that tests detect a use after release. */
   constructor(idleBytesMax: number, wipes = false) {
     this.#idleBytesMax = idleBytesMax
     this.#wipes = wipes
@@ -35,12 +38,12 @@ export class BufferPool {
     return this.#idleBytes
   }
 
-  /** What was taken and not given back. */
+  /** Bytes that were taken and not yet given back. */
   get lentBytes(): number {
     return this.#lentBytes
   }
 
-  /** A buffer of at least `bytes`, with anything in it, held by the caller. */
+  /** Returns an uninitialized buffer of at least `bytes`. The caller holds one reference to it. */
   take(bytes: number): PooledBuffer {
     const size = sizeFor(bytes)
     const idle = this.#idle.get(size)?.pop()
@@ -51,7 +54,7 @@ export class BufferPool {
     return buffer
   }
 
-  /** For its buffers: nobody holds this one any more. */
+  /** Called by a `PooledBuffer` when its last reference is released. */
   takeBack(buffer: PooledBuffer): void {
     const size = buffer.bytes.length
     this.#lentBytes -= size
@@ -87,14 +90,14 @@ export class PooledBuffer {
   readonly #pool: BufferPool
   #holders = 0
 
-  /** Made by its pool. */
+  /** Only the pool calls this. */
   constructor(size: number, pool: BufferPool) {
     this.bytes = Buffer.allocUnsafeSlow(size)
     this.#pool = pool
     byMemory.set(this.bytes.buffer, this)
   }
 
-  /** Once more: it stays as it is until each of its holders has given it back. */
+  /** Adds a reference. The buffer is not reused until every holder has called `giveBack`. */
   hold(): void {
     this.#holders++
   }
@@ -106,19 +109,21 @@ export class PooledBuffer {
 }
 
 /**
- * Gives memory that is a buffer's own back to the system now. Nobody may look at it any more: all views of it are empty from now on. The
- * collector would take hundreds of megabytes more before it notices.
+ * Returns the memory under `bytes` to the system immediately; the buffer must not share that memory. All views of it
+ * become empty. The garbage collector would let hundreds of megabytes more accumulate before freeing it.
  */
 export function freeMemory(bytes: Buffer): void {
   ;(bytes.buffer as ArrayBuffer).transfer(0)
 }
 
-/** The pooled buffer that a view lies in, if any. */
+/** Returns the pooled buffer that contains `view`, if any. */
 export function pooledUnder(view: Buffer): PooledBuffer | undefined {
   return byMemory.get(view.buffer)
 }
 
-/** Holds all pooled memory that the views lie in; what it returns gives it back, and is called once. */
+/**
+ * Adds a reference to every pooled buffer under `views`. Returns a function that releases them; call it exactly once.
+ */
 export function holdMemory(views: readonly Buffer[]): () => void {
   const held = views.map(pooledUnder).filter(buffer => buffer !== undefined)
   for (const buffer of held) buffer.hold()
@@ -127,7 +132,7 @@ export function holdMemory(views: readonly Buffer[]): () => void {
   }
 }
 
-/** Few sizes, so that a buffer fits the next one who asks, too. */
+/** Rounds up to a power of two. With few distinct sizes, an idle buffer is likely to fit the next request. */
 function sizeFor(bytes: number): number {
   if (bytes > pooledBytesMax) return bytes
   return bytes <= pooledBytesMin ? pooledBytesMin : 2 ** Math.ceil(Math.log2(bytes))

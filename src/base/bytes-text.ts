@@ -1,4 +1,4 @@
-/** 1536 as `1.5 KiB`. */
+/** Formats a byte count: 1536 becomes `1.5 KiB`. */
 export function bytesText(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
   let value = bytes

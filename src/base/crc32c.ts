@@ -1,6 +1,7 @@
 /**
- * CRC-32C (Castagnoli). The native routine is fast on large input; below about 300 bytes the call costs more than the sum,
- * so that short input is summed here, sixteen bytes a step; and all input where the routine was not installed.
+ * CRC-32C (Castagnoli). The native routine is fast on large input, but below about 300 bytes the call costs more than
+ * the computation. Short input is therefore processed in JavaScript, sixteen bytes per step. So is all input if the
+ * native routine is not installed.
  */
 import { createRequire } from 'node:module'
 
@@ -13,12 +14,12 @@ let crc32cLong: Crc32c = nativeCrc32c() ?? crc32cShort
 
 export type Crc32c = (bytes: Uint8Array, previous: number) => number
 
-/** A faster routine for the same sums, which somebody has tried on this machine. */
+/** Installs a faster CRC-32C routine for long input. The caller must have tested it on this machine. */
 export function sumLongWith(routine: Crc32c): void {
   crc32cLong = routine
 }
 
-/** Null where its package has no build for this machine, or was installed without one. */
+/** Returns null if the package has no native build for this machine or was installed without one. */
 function nativeCrc32c(): Crc32c | null {
   try {
     return (createRequire(import.meta.url)('@node-rs/crc32') as typeof import('@node-rs/crc32')).crc32c
@@ -47,19 +48,27 @@ function buildTables(): Uint32Array[] {
   return all
 }
 
-/** The checksum of `bytes`, going on from `previous` (the checksum of what came before; 0 at the start). */
+/**
+ * Returns the checksum of `bytes`, continuing from `previous` (the checksum of the preceding bytes, or 0 at the start).
+ */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
   return crc32cOfStretch(bytes, 0, bytes.length, previous)
 }
 
-/** The same of `[from, to)` in them. To make a view of a header takes longer than to sum it. */
+/**
+ * Like `crc32c`, for the range `[from, to)` of `bytes`. For a header, creating a view would take longer than the
+ * checksum itself.
+ */
 export function crc32cOfStretch(bytes: Uint8Array, from: number, to: number, previous = 0): number {
   const end = Math.min(to, bytes.length)
   if (end - from <= shortInputBytesMax) return sumShort(bytes, from, end, previous)
   return crc32cLong(from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end), previous)
 }
 
-/** The sum of one stretch and the `length` bytes behind it, out of the sums of both: for bytes that belong to several sums. */
+/**
+ * Combines the checksums of two adjacent ranges into the checksum of both; `length` is the size of the second. Used for
+ * bytes that are covered by several checksums.
+ */
 export function joinCrc32c(first: number, second: number, length: number): number {
   if (length !== shiftedBytes) {
     shift = shiftOf(length)
@@ -68,11 +77,11 @@ export function joinCrc32c(first: number, second: number, length: number): numbe
   return (multiply(shift, first) ^ second) >>> 0
 }
 
-/** Of the last length: several sums grow by the same bytes. */
+/** Caches the shift for the most recent length, because several checksums are often extended by the same bytes. */
 let shiftedBytes = 0
 let shift = 0x80000000
 
-/** What a sum is multiplied with when `bytes` zeros follow: x^(8 bytes). Bit 31 is x^0. */
+/** Returns the factor by which a CRC is multiplied when `bytes` zeros follow: x^(8 * bytes). Bit 31 is x^0. */
 function shiftOf(bytes: number): number {
   let power = 0x80000000 >>> 8
   let result = 0x80000000
@@ -83,7 +92,7 @@ function shiftOf(bytes: number): number {
   return result
 }
 
-/** Of two polynomials, modulo that of the sum. */
+/** Multiplies two polynomials modulo the CRC polynomial. */
 function multiply(a: number, b: number): number {
   let product = 0
   for (let bit = 31, shifted = b; bit >= 0; bit--) {

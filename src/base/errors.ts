@@ -1,19 +1,19 @@
 /**
- * Operating errors: what can go wrong with a healthy program on a real machine. Each has a code from this table and, where
- * the process must end because of it, the exit code that it ends with. Outcomes told to Kafka clients are not here
- * (`wire/kafka-errors.ts`), nor are broken invariants (`invariant.ts`).
+ * Operational errors: failures that a correct program can meet on a real machine. Each has a code from the table below,
+ * and the exit code to use if it ends the process. Error codes for Kafka clients are in `wire/kafka-errors.ts`, and
+ * invariant violations in `invariant.ts`.
  */
 export const exitCodes = {
   ok: 0,
   runtime: 1,
   usage: 2,
-  /** Of a command: no broker answers there. */
+  /** A CLI command could not reach a broker. */
   unreachable: 3,
-  /** Of a command: the broker does not allow it. */
+  /** The broker denied a CLI command's request. */
   denied: 4,
-  /** Of a command: there is no such topic, group or file. */
+  /** A CLI command named a topic, group or file that does not exist. */
   notFound: 5,
-  /** Of `health`: the broker says that it is not ready. */
+  /** The `health` command found that the broker is not ready. */
   unhealthy: 6,
   storage: 70,
   config: 78,
@@ -24,44 +24,44 @@ const table = {
   CONFIG: exitCodes.config,
   /** Another process uses the data directory. */
   DATA_DIR_IN_USE: exitCodes.config,
-  /** A port or an address cannot be listened on. */
+  /** The broker cannot bind to a port or address. */
   LISTEN: exitCodes.runtime,
   /** A file has a format or a version that this program does not know. */
   FORMAT: exitCodes.storage,
   /** A file's content does not match its checksum. */
   CORRUPT: exitCodes.storage,
-  /** The disk failed a sync, or a write that cannot be repeated. The process must stop. */
+  /** An fsync failed, or a write that cannot be retried. The process must stop. */
   DISK_FAILED: exitCodes.storage,
-  /** There is no space left for now; the operation may be repeated. */
+  /** The disk is currently full. The operation may be retried. */
   DISK_FULL: exitCodes.storage,
-  /** The thing is closed or being closed. */
+  /** The resource is closed or closing. */
   CLOSED: exitCodes.runtime,
-  /** A bound was reached and its wait is over; the operation may be repeated. */
+  /** A limit was reached, and the wait for capacity timed out. The operation may be retried. */
   OVERLOADED: exitCodes.runtime,
-  /** Compressed data unfolds to more than its reader takes. */
+  /** Compressed data decompresses to more than the reader's limit. */
   TOO_LARGE: exitCodes.runtime,
-  /** A metadata command was refused by the state machine, or what a program asks of its broker by that. */
+  /** The state machine rejected a metadata command, or the broker rejected a program's request. */
   REFUSED: exitCodes.runtime,
-  /** An argument cannot be used. */
+  /** An argument is invalid. */
   USAGE: exitCodes.usage,
   /** There is no such topic, partition or cursor. */
   NOT_FOUND: exitCodes.notFound,
   ALREADY_EXISTS: exitCodes.runtime,
-  /** There are no records at that offset, or none any more. */
+  /** The offset is beyond the end of the log, or its records have been deleted. */
   OUT_OF_RANGE: exitCodes.runtime,
-  /** What was waited for has not come about in time. */
+  /** A wait timed out. */
   TIMED_OUT: exitCodes.runtime,
   /** A job of a queue is no longer locked for this client, and may be delivered again. */
   LOCK_LOST: exitCodes.runtime,
-  /** The object store takes nothing now: the same request may be made again. */
+  /** The object store is not accepting requests now. The same request may be retried. */
   STORE_BUSY: exitCodes.runtime,
-  /** Nobody knows whether the object store did it: the same request, with the same bytes, again. */
+  /** The outcome of an object store request is unknown. Retry the same request with the same bytes. */
   STORE_UNKNOWN: exitCodes.runtime,
   /** The object store has no such object. */
   STORE_MISSING: exitCodes.notFound,
-  /** The object store does not know the credentials, or does not allow it. */
+  /** The object store rejected the credentials or denied the operation. */
   STORE_DENIED: exitCodes.config,
-  /** No such bucket, the wrong region, or a store that lacks what is needed. */
+  /** The bucket does not exist, the region is wrong, or the store lacks a required feature. */
   STORE_UNFIT: exitCodes.config,
 } as const
 
@@ -82,8 +82,8 @@ export class TidelogError extends Error {
 }
 
 /**
- * What Node has no name for, by errno; their `code` is "Unknown system error -122". Linux and the others number differently, and
- * none of these numbers is another error of a file system elsewhere.
+ * Names for errno values that Node reports only as "Unknown system error -122" and the like. Linux and other systems
+ * number them differently, but none of these numbers means a different file system error on another system.
  */
 const unnamed: Readonly<Record<number, string>> = { 122: 'EDQUOT', 69: 'EDQUOT', 116: 'ESTALE', 117: 'EUCLEAN' }
 
@@ -96,13 +96,19 @@ export function systemCode(error: unknown): string | null {
   return (errno !== undefined && unnamed[Math.abs(errno)]) || null
 }
 
-/** Whether a call to the system may succeed later: no space, no descriptors, or an error that it may not repeat. */
+/**
+ * Whether a failed system call may succeed on a retry: the disk is full, file descriptors ran out, or an I/O error
+ * occurred that may not recur.
+ */
 export function isPassing(error: unknown): boolean {
   const code = systemCode(error)
   return isDiskFull(error) || code === 'EMFILE' || code === 'ENFILE' || code === 'EIO'
 }
 
-/** Whether the system says that there is no room (the disk's or a quota's): a state that passes, unlike a broken disk. */
+/**
+ * Whether the error means that the disk is full or a disk quota is exceeded. Unlike a disk failure, this condition is
+ * temporary.
+ */
 export function isDiskFull(error: unknown): boolean {
   if (error instanceof TidelogError) return error.code === 'DISK_FULL'
   const code = systemCode(error)

@@ -1,6 +1,7 @@
 /**
- * Test runners replace the timer functions with fakes that run only when the test says so. A broker inside such a test must go on,
- * so the real functions are taken when this package loads. What touches the machine's time is in `platform/real-time.ts`.
+ * Test runners replace the timer functions with fakes that fire only when the test advances them. An embedded broker in
+ * such a test must keep running, so the real functions are captured when this package loads. The functions that depend
+ * on real time are in `platform/real-time.ts`.
  */
 
 /** Jest and Vitest mark their fakes with `clock` or as mock functions; those of node:test have other names than the originals. */
@@ -10,7 +11,10 @@ export function isFake(candidate: { readonly name: string }, realName: string): 
 
 const found = globalThis.queueMicrotask
 
-/** The real one where it can be had: an exception in its task is uncaught at once, not after all other microtasks. */
+/**
+ * The real `queueMicrotask` if available. Unlike the promise fallback, it raises a task's exception as uncaught
+ * immediately, not after all other microtasks.
+ */
 export const queueMicrotask: (task: () => void) => void = isFake(found, 'queueMicrotask')
   ? task => void Promise.resolve().then(task)
   : found

@@ -1,18 +1,18 @@
 /**
- * How often values fell between fixed bounds: cheap enough for the hot path, and all that is needed to tell percentiles of it
+ * A histogram with fixed bucket bounds. It is cheap enough for the hot path and sufficient to estimate percentiles
  * later. Recording allocates nothing.
  */
 import { invariant } from './invariant.ts'
 
-/** For times in milliseconds, from a tenth to ten seconds. */
+/** Bucket bounds for latencies, from 0.1 ms to 10 s. */
 export const latencyBoundsMs: readonly number[] = [
   0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000,
 ]
 
 export class Histogram {
-  /** Ascending; a value counts under the first that is not below it. */
+  /** Upper bounds of the buckets, ascending and inclusive. */
   readonly bounds: readonly number[]
-  /** One more than there are bounds: the last is for what lies above all. */
+  /** One count per bound, plus a last one for values above the highest bound. */
   readonly counts: number[]
   sum = 0
   count = 0

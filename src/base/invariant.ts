@@ -1,14 +1,17 @@
-/** A broken invariant: a fault of the program, never of its input. The node stops rather than go on with a wrong answer. */
+/**
+ * A violated invariant. It always indicates a bug, never bad input. The node stops rather than risk returning wrong
+ * results.
+ */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation'
 }
 
-/** States what must hold, in a sentence. Stays on in production. */
+/** Asserts `condition`; `sentence` states what must hold. Also enabled in production. */
 export function invariant(condition: unknown, sentence: string): asserts condition {
   if (!condition) throw new InvariantViolation(sentence)
 }
 
-/** Closes a switch over a union: the compiler lists what a new case breaks. */
+/** For the default case of a switch over a union: the compiler then reports every switch that misses a new member. */
 export function unreachable(value: never): never {
   throw new InvariantViolation(`a case nobody handles: ${JSON.stringify(value)}`)
 }

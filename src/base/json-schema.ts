@@ -48,7 +48,7 @@ export function tuple<const S extends readonly Schema[]>(
   return { type: 'array', prefixItems: items, minItems: items.length, maxItems: items.length }
 }
 
-/** An object whose keys are data. */
+/** An object with arbitrary keys. */
 export function map<T>(values: Schema<T>, description?: string): Schema<Readonly<Record<string, T>>> {
   return leaf<Readonly<Record<string, T>>>({ type: 'object', additionalProperties: values })(description)
 }
@@ -68,7 +68,7 @@ export function object<Always extends Fields, Sometimes extends Fields = Record<
   return { type: 'object', properties: { ...required, ...optional }, ...(names.length > 0 && { required: names }) }
 }
 
-/** Stands once under `components`, and is referred to wherever it is used. */
+/** A named schema is defined once under `components`, and referenced wherever it is used. */
 export function named<T>(title: string, schema: Schema<T>, description?: string): Schema<T> {
   return { title, ...(description !== undefined && { description }), ...schema }
 }

@@ -1,11 +1,11 @@
 /**
- * MurmurHash2 of 32 bits as Kafka's Java client computes it: the hash by which keys are spread over partitions. Everything
- * that picks a partition by a key must agree on it, or records of one key lie in two places.
+ * The 32-bit MurmurHash2 that Kafka's Java client uses to map keys to partitions. All code that picks a partition by
+ * key must use it, or records with the same key end up in different partitions.
  */
 const seed = 0x9747b28c
 const multiplier = 0x5bd1e995
 
-/** The hash as a signed number of 32 bits. */
+/** Returns the hash as a signed 32-bit integer. */
 export function murmur2(bytes: Uint8Array): number {
   const { length } = bytes
   let hash = seed ^ length
@@ -23,7 +23,7 @@ export function murmur2(bytes: Uint8Array): number {
   return hash ^ (hash >>> 15)
 }
 
-/** The partition of a key among `count`: the one that clients of Kafka choose by default. */
+/** Returns the partition that Kafka's default partitioner chooses for `key` among `count` partitions. */
 export function partitionOfKey(key: Uint8Array, count: number): number {
   return (murmur2(key) & 0x7fff_ffff) % count
 }

@@ -1,4 +1,4 @@
-/** A map with a bound: past it the entry that was set longest ago is forgotten. */
+/** A map with a size limit. Above the limit, the least recently set entry is evicted. */
 export class NewestMap<Key, Value> {
   readonly #entries = new Map<Key, Value>()
   readonly #entriesMax: number
@@ -15,12 +15,12 @@ export class NewestMap<Key, Value> {
     return this.#entries.get(key)
   }
 
-  /** What was set longest ago. */
+  /** The least recently set entry. */
   get oldest(): readonly [Key, Value] | undefined {
     return this.#entries.entries().next().value
   }
 
-  /** From now on it is the newest, also where it was there before. */
+  /** Makes the entry the newest, even if the key already exists. */
   set(key: Key, value: Value): void {
     this.#entries.delete(key)
     this.#entries.set(key, value)

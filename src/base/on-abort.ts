@@ -1,7 +1,10 @@
-/** For signals that outlive many short waits: to add and remove an event listener costs more than the rest of such a wait. */
+/**
+ * Abort callbacks for signals that outlive many short waits. Adding and removing a real event listener would cost more
+ * than the rest of such a wait.
+ */
 const listeners = new WeakMap<AbortSignal, Set<() => void>>()
 
-/** Calls `listener` when the signal aborts, unless it has already. Returns the unsubscriber. */
+/** Calls `listener` when the signal aborts, but not if it is already aborted. Returns a function that unsubscribes. */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   const all = listeners.get(signal) ?? listenTo(signal)
   all.add(listener)

@@ -1,16 +1,16 @@
 /**
- * What was opened on the way to something larger, closed in the reverse order: the part of `AsyncDisposableStack` that is used
- * here, which Node 22 does not have yet.
+ * A stack of opened resources that are closed in reverse order. It implements the subset of `AsyncDisposableStack` that
+ * tidelog needs, because Node 22 lacks that class.
  */
 export class Opened implements AsyncDisposable {
   #closers: (() => unknown)[] = []
 
-  /** Notes what is to be done at the end. */
+  /** Registers a function to call on disposal. */
   defer(close: () => unknown): void {
     this.#closers.push(close)
   }
 
-  /** Hands everything on to another owner: this one closes nothing any more. */
+  /** Transfers all resources to a new stack and leaves this one empty. */
   move(): Opened {
     const moved = new Opened()
     moved.#closers = this.#closers
@@ -18,7 +18,7 @@ export class Opened implements AsyncDisposable {
     return moved
   }
 
-  /** Closes all of it, also where some of that fails; throws what failed first. */
+  /** Closes all resources, even if some fail to close. Throws the first error. */
   async disposeAsync(): Promise<void> {
     const failures: unknown[] = []
     for (let close = this.#closers.pop(); close !== undefined; close = this.#closers.pop()) {

@@ -50,7 +50,7 @@ export function namePattern(source: string): NamePattern {
 const tokens =
   /\\Q(.*?)(?:\\E|$)|\\[pPx]\{\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]?|\{(?:\d+,(?=\d))?(\d+),?\}|./gs
 
-/** About the number of characters and classes once all counted repetitions are written out. */
+/** Returns the approximate number of characters and classes after all counted repetitions are expanded. */
 function estimatedPatternSize(source: string): number {
   const enclosing: number[] = []
   let [size, last] = [0, 0]

@@ -1,4 +1,7 @@
-/** A seeded source of chance (sfc32): the same seed gives the same run, on every machine. Not for secrets. */
+/**
+ * A seeded pseudorandom number generator (sfc32). The same seed gives the same sequence on every machine. Not for
+ * secrets.
+ */
 export class Prng {
   #a: number
   #b: number

@@ -1,8 +1,8 @@
 /**
- * Bytes as they arrived: a list of chunks with a length. Message bytes travel from the socket to the journal and back out
- * as ropes, so that nothing is joined and nothing is copied but for what must outlive its chunk.
+ * A rope is a list of byte chunks, as received, with their total length. Message bytes travel as ropes from the socket
+ * to the journal and back out, so chunks are never concatenated. Only bytes that must outlive their chunk are copied.
  *
- * A rope is immutable as a list; the bytes under it may be stamped in place by the one owner of an append.
+ * The list is immutable. The single owner of an append may overwrite the bytes in place.
  */
 import { crc32cOfStretch } from './crc32c.ts'
 import { invariant } from './invariant.ts'
@@ -44,7 +44,7 @@ export function sliceRope(rope: Rope, from: number, to: number): Rope {
   return { chunks, length: to - from }
 }
 
-/** Chunks that follow each other in one piece of memory as one; no bytes are copied. */
+/** Merges chunks that are adjacent in the same memory. No bytes are copied. */
 export function joinNeighbours(chunks: readonly Buffer[]): Buffer[] {
   const joined: Buffer[] = []
   for (let i = 0; i < chunks.length; ) {
@@ -56,7 +56,7 @@ export function joinNeighbours(chunks: readonly Buffer[]): Buffer[] {
   return joined
 }
 
-/** The bytes as one buffer: the chunk itself where there is one, else a copy. For small things only. */
+/** Returns the rope as one buffer, which is a copy unless the rope has a single chunk. Use it only for small ropes. */
 export function flattenRope(rope: Rope): Buffer {
   return rope.chunks.length === 1 ? (rope.chunks[0] as Buffer) : Buffer.concat(rope.chunks as Buffer[], rope.length)
 }
@@ -68,13 +68,16 @@ export function peekRope(rope: Rope, from: number, to: number): Buffer {
   return flattenRope(sliceRope(rope, from, to))
 }
 
-/** A buffer that begins with so many bytes of the rope. A view of exactly those would cost more than reading them. */
+/**
+ * Returns a buffer that starts with the rope's first `bytes` bytes and may be longer. Creating an exact view would cost
+ * more than reading them.
+ */
 export function startingWith(rope: Rope, bytes: number): Buffer {
   const first = rope.chunks[0]
   return first !== undefined && first.length >= bytes ? first : peekRope(rope, 0, bytes)
 }
 
-/** Overwrites bytes in place, across chunk borders where need be. */
+/** Overwrites bytes in place, across chunk boundaries if necessary. */
 export function writeIntoRope(rope: Rope, at: number, bytes: Uint8Array): void {
   invariant(at >= 0 && at + bytes.length <= rope.length, 'a stamp lies inside its rope')
   let start = 0
@@ -92,7 +95,7 @@ export function writeIntoRope(rope: Rope, at: number, bytes: Uint8Array): void {
   }
 }
 
-/** CRC-32C of `[from, to)`, going on from `previous`. */
+/** Returns the CRC-32C of `[from, to)`, continuing from `previous`. */
 export function crc32cOfRope(rope: Rope, from: number, to: number, previous = 0): number {
   invariant(from >= 0 && from <= to && to <= rope.length, 'a checksum is taken of bytes that are there')
   let crc = previous

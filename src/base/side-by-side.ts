@@ -1,4 +1,7 @@
-/** Works through what there is, `count` at a time. Rejects with the first error; what is under way then goes on unheard. */
+/**
+ * Runs `work` on every item, at most `count` at a time. Rejects with the first error; the remaining work then
+ * continues, and its results are ignored.
+ */
 export async function sideBySide<T>(
   count: number,
   all: Iterable<T>,

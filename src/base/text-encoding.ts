@@ -1,6 +1,6 @@
 /**
- * Text as people's editors save it: UTF-8 with or without a byte-order mark, or UTF-16, which some programs of Windows write
- * where nothing else is asked for. It comes out as UTF-8 without a mark, in pieces as it comes.
+ * Converts text as editors save it to UTF-8 without a byte-order mark, chunk by chunk. The input is UTF-8 with or
+ * without a mark, or UTF-16, which some Windows programs write by default.
  */
 import { Buffer } from 'node:buffer'
 
@@ -12,7 +12,10 @@ const marks: readonly (readonly [TextEncoding, Buffer])[] = [
   ['utf-16le', Buffer.from([0xff, 0xfe])],
   ['utf-16be', Buffer.from([0xfe, 0xff])],
 ]
-/** Two characters of ASCII, each with its other half: no text in UTF-8 begins like that. */
+/**
+ * Detects UTF-16 without a byte-order mark: two ASCII characters, each paired with a zero byte. No UTF-8 text begins
+ * like that.
+ */
 const unmarked: readonly (readonly [TextEncoding, RegExp])[] = [
   ['utf-16le', /^[\t\n\r -~]\0[\t\n\r -~]\0/],
   ['utf-16be', /^\0[\t\n\r -~]\0[\t\n\r -~]/],
@@ -20,7 +23,7 @@ const unmarked: readonly (readonly [TextEncoding, RegExp])[] = [
 const headBytesMax = 4
 const lf = 0x0a
 
-/** What the first bytes of a text say of all of it, and how many of them are its mark. */
+/** Detects the encoding from the first bytes of a text, and returns it with the length of the byte-order mark. */
 export function textEncodingOf(text: Uint8Array): { readonly encoding: TextEncoding; readonly markBytes: number } {
   const head = Buffer.from(text.subarray(0, headBytesMax))
   const marked = marks.find(([, mark]) => head.subarray(0, mark.length).equals(mark))
@@ -29,12 +32,12 @@ export function textEncodingOf(text: Uint8Array): { readonly encoding: TextEncod
   return { encoding: unmarked.find(([, pattern]) => pattern.test(start))?.[0] ?? 'utf-8', markBytes: 0 }
 }
 
-/** Bytes that were said to be UTF-16 and are not. */
+/** Thrown for input that starts as UTF-16 but is not valid UTF-16. */
 export class NotUtf16 extends Error {
   override readonly name = 'NotUtf16'
 }
 
-/** Bytes of UTF-8 go through as they are, whether they are that or not. */
+/** Streaming converter to UTF-8. Input that is detected as UTF-8 passes through without validation. */
 export class Utf8Decoder {
   #head = noBytes
   #encoding: TextEncoding | null = null
@@ -43,11 +46,11 @@ export class Utf8Decoder {
   push(chunk: Buffer): Buffer {
     if (this.#encoding !== null) return this.#decode(chunk)
     this.#head = Buffer.concat([this.#head, chunk])
-    // Whoever waits for a short line must not wait for the next.
+    // Detect the encoding early at a line feed, so that a short first line is not held back until the next one arrives.
     return this.#head.length < headBytesMax && this.#head.at(-1) !== lf ? noBytes : this.#begin()
   }
 
-  /** What is left. */
+  /** Ends the input and returns the bytes that are still buffered. */
   end(): Buffer {
     const rest = this.#encoding === null ? this.#begin() : noBytes
     return this.#decoder === null ? rest : Buffer.concat([rest, this.#decode(noBytes, true)])

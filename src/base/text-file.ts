@@ -1,14 +1,14 @@
 /**
- * The text of a file, however an editor or a shell saved it: UTF-8 with or without a byte-order mark, or UTF-16, which Windows writes
- * for `>`; lines that end as on Unix, on Windows or on old Macs.
+ * Decodes a text file however an editor or shell saved it: UTF-8 with or without a byte-order mark, or UTF-16, which
+ * Windows writes for `>`. Accepts Unix, Windows and classic Mac line endings.
  */
 import { textEncodingOf } from './text-encoding.ts'
 
-/** What bytes of no character are read as. A text that has it was saved in another encoding. */
+/** The replacement character for undecodable bytes. A text that contains it was saved in another encoding. */
 export const unreadable = '\ufffd'
 
 export function decodeText(bytes: Uint8Array): string {
-  // The decoder takes a byte-order mark away.
+  // The decoder strips the byte-order mark.
   return new TextDecoder(textEncodingOf(bytes).encoding).decode(bytes)
 }
 

@@ -1,6 +1,6 @@
 /**
- * The broker as a connection sees it: a frame goes in, a frame comes out. What stands between them, the server's sockets
- * know nothing of: which API and version is meant, who answers it, and what becomes of a request that fails.
+ * Dispatches Kafka requests: takes a request frame and returns a response frame. The socket layer knows nothing of the
+ * steps in between: finding the API and version, choosing the handler, and handling a failed request.
  */
 import { TidelogError } from '../base/errors.ts'
 import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
@@ -36,33 +36,36 @@ import { unservedApi, unservedVersion } from './request/unserved.ts'
 import type { TakeServer } from './text/take-server.ts'
 
 /**
- * No request waits longer, whatever timeout it states; but members that wait for the rest of their group, whose time for that
- * the group keeps itself.
+ * Upper limit on how long a request waits, whatever timeout it states. Group members that wait for a rebalance are
+ * exempt, because the group enforces its own timeout.
  */
 const requestMsMax = 300_000
-/** After that, the last records that `GET` gave out may come again. */
+/**
+ * Time limit for handing over text cursors at shutdown. If it is exceeded, the last records that `GET` delivered may be
+ * delivered again.
+ */
 const handOnMsMax = 2_000
 
-/** An answer as it goes on the wire, its length first. */
+/** An encoded response, including its length prefix. */
 export interface AnswerFrame extends SentRope {
   /**
-   * To be called once when the bytes have been sent, or will not be: the log's memory behind them is used again then. To
-   * forget it does no harm but to leave that memory to the garbage collector; files in the answer stay open.
+   * Call once when the bytes have been sent or will never be sent, so that the log can reuse their memory. If it is not
+   * called, the memory is merely garbage-collected, but files that the response refers to stay open.
    */
   readonly release?: () => void
-  /** For how long nothing more is to be read from the client: it used more than its quota. */
+  /** Throttle time: how long the connection must stop reading, because the client exceeded its quota. */
   readonly quietMs?: number
 }
 
 /** What `assembly/broker.ts` builds for a broker. */
 export interface BrokerDeps {
-  /** Of requests that no rule stops: of other nodes, and of the program that has this broker inside. */
+  /** Dependencies for requests that bypass ACLs: those from other nodes and from the embedding program. */
   readonly parts: DoorParts & OverviewParts
   /** The handlers of Kafka's APIs, by API key. */
   readonly handlers: ReadonlyMap<number, Handler>
-  /** The command line's, which clients are not told of. */
+  /** Handlers of the command line's own APIs, which are not advertised to clients. */
   readonly toolHandlers: ReadonlyMap<number, Handler>
-  /** Of requests that only other nodes may send. */
+  /** Handlers of requests that only other nodes may send. */
   readonly peerHandlers: ReadonlyMap<number, Handler>
   readonly relay: Relay | null
   readonly queues: NodeQueues
@@ -71,7 +74,10 @@ export interface BrokerDeps {
   readonly accessFrom: (clientHost: string, alias?: string) => Access
   readonly recordTimes: RecordTimes
   readonly news: TopicNews
-  /** Null for a node by itself, whose text door has the cursors. */
+  /**
+   * Serves the text protocol's cursors in a cluster. Null on a standalone broker, where the text service holds the
+   * cursors.
+   */
   readonly takes: TakeServer | null
   readonly leftOpen: LeftOpen
   readonly hanging: HangingTransactions
@@ -86,7 +92,7 @@ export interface RequestFacts {
 }
 
 export class Broker implements AsyncDisposable {
-  /** Of all requests since this broker was made. */
+  /** Statistics of all requests since this broker was created. */
   readonly requests = new RequestStats()
   /** Null on a standalone node. */
   readonly relay: Relay | null
@@ -106,7 +112,10 @@ export class Broker implements AsyncDisposable {
     this.activity = deps.activity
   }
 
-  /** The broker for somebody who does not speak Kafka's protocol; `principal` is who it is, and `clientHost` where. */
+  /**
+   * Returns a gateway for a client that does not use the Kafka protocol. ACLs and quotas apply to `principal` and
+   * `clientHost`.
+   */
   door(principal: string, clientHost = '', alias?: string): Door {
     return new Door(
       { ...this.#parts, access: this.#deps.accessFrom(clientHost, alias), quotas: this.#quotas, alias },
@@ -114,7 +123,7 @@ export class Broker implements AsyncDisposable {
     )
   }
 
-  /** The same for the program that has the broker inside: no rule stops it. */
+  /** Returns a gateway for the embedding program. ACLs and quotas do not apply. */
   ownDoor(principal: string): Door {
     return new Door(this.#parts, principal)
   }
@@ -129,17 +138,20 @@ export class Broker implements AsyncDisposable {
     return this.#parts.queueStore
   }
 
-  /** As they are now: dynamic broker configs change them. */
+  /** The current connection limits, which dynamic broker configs can change. */
   get connectionQuotas(): ConnectionQuotas {
     return connectionQuotas(this.#parts.configs)
   }
 
-  /** For how long a new connection from an address is left alone, to be closed then; 0: it may come in. */
+  /** Returns how long to leave a new connection from `address` unserved before closing it, or 0 to accept it. */
   holdMs(address: string): number {
     return this.#quotas.holdMs(address)
   }
 
-  /** The broker as it is shown to people and monitors; `principal` is who looks, and `clientHost` from where. */
+  /**
+   * Returns a view of the broker's state for operators and monitoring, filtered by the ACLs for `principal` and
+   * `clientHost`.
+   */
   overview(principal: string, clientHost = '', alias?: string): Overview {
     return new Overview(
       { ...this.#parts, access: this.#deps.accessFrom(clientHost, alias) },
@@ -148,14 +160,14 @@ export class Broker implements AsyncDisposable {
     )
   }
 
-  /** All of it, for metrics and the like. */
+  /** Returns the view of the broker's state without ACL filtering, for example for metrics. */
   ownOverview(): Overview {
     return new Overview(this.#parts, this.#deps.recordTimes, peerConnection.principal)
   }
 
   /**
-   * Before other nodes take over the groups of this one: commits what was given out to clients of the text protocol, stores what
-   * queues have acknowledged, and gives out nothing more.
+   * Prepares for other nodes to take over this node's groups: commits the positions delivered to text protocol clients,
+   * persists the queues' acknowledgements, and stops delivering records.
    */
   async handOver(): Promise<void> {
     await Promise.all([this.#deps.takes?.close(), this.queues.handOver()])
@@ -166,7 +178,10 @@ export class Broker implements AsyncDisposable {
     return this.relay?.mayDropRecords({ parts: this.#parts, connection }) ?? false
   }
 
-  /** Answers what waits for something that will not come any more; what still comes is refused or fails. */
+  /**
+   * Shuts the broker down. Waiting requests that can no longer complete get a response, and later requests are refused
+   * or fail.
+   */
   async close(): Promise<void> {
     this.activity.stop()
     await this.handOver()
@@ -180,7 +195,10 @@ export class Broker implements AsyncDisposable {
     await this.#parts.groups.close()
   }
 
-  /** As long as this node can be asked, the next coordinators begin with what it could not commit. */
+  /**
+   * Prompts the next coordinators to take over the cursor positions that this node could not commit, while it can still
+   * respond to them.
+   */
   async #handOn(): Promise<void> {
     const { cluster, storage, clock } = this.#parts
     if (cluster === null) return
@@ -196,15 +214,15 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * Answers one request. `frame` is what follows the length on the wire; the answer begins with its length. Null when there
-   * is nothing to answer (acks=0). The bytes of a produce request belong to the log from now on.
+   * Handles one request. `frame` excludes the length prefix, and the response includes it. Returns null if the request
+   * has no response (acks=0). The log takes ownership of the bytes of a produce request.
    *
-   * Requests of a connection are handed in as they come, without waiting for the answers before: what must keep their order
-   * (appends get their offsets) happens within the call, or in its turn behind one that waits for news (`request/catch-up.ts`). Answers
-   * must be sent in the order of the requests.
+   * The caller passes a connection's requests in as they arrive, without waiting for earlier responses. Order-sensitive
+   * work, such as assigning offsets, happens synchronously in this call, or queues behind an earlier request that waits
+   * for a metadata update (`request/catch-up.ts`). The caller must send the responses in request order.
    *
-   * A rejection with `ProtocolError` closes the connection, and nothing else. Any other rejection is a broken invariant or a
-   * broken disk: the process must stop.
+   * A rejection with `ProtocolError` only closes the connection. Any other rejection is an invariant violation or a
+   * disk failure, and the process must stop.
    */
   async handle(frame: ArrivedFrame, connection: ConnectionContext): Promise<AnswerFrame | null> {
     const { apiKey, apiVersion: version, correlationId } = peekRequest(frame)
@@ -239,7 +257,7 @@ export class Broker implements AsyncDisposable {
         workMs = this.#parts.clock.monotonicMs()
       }
       const answering = handler.handle(body, context)
-      // What comes after its first wait is little.
+      // Only the handler's time up to its first `await` counts towards the quota; the rest is small.
       if (this.#quotas.isOn) busyMs = this.#parts.clock.monotonicMs() - workMs
       return encode(await answering)
     } catch (error) {
@@ -256,7 +274,10 @@ export class Broker implements AsyncDisposable {
     }
   }
 
-  /** Answers a request of another node (`io/network.ts`, `Calls`): neither it nor the answer begins with its length. */
+  /**
+   * Handles a request from another node (`Calls` in `io/network.ts`). Neither the request nor the response has a length
+   * prefix.
+   */
   async handlePeer(frame: ArrivedFrame, connection = peerConnection): Promise<AnswerFrame | null> {
     const answer = await this.handle(frame, connection)
     if (answer === null) return null
@@ -265,7 +286,7 @@ export class Broker implements AsyncDisposable {
     return release === undefined ? bare : { ...bare, release }
   }
 
-  /** The rules as they are for a connection, which remembers what they came to. */
+  /** Returns the handler dependencies for a connection, with its own authorizer, which caches ACL decisions. */
   #partsFor(connection: ConnectionContext): DoorParts {
     if (connection === peerConnection) return this.#parts
     const before = this.#partsOf.get(connection)
@@ -324,8 +345,8 @@ function withReleases(answer: SentRope, releases: readonly (() => void)[]): Answ
 }
 
 /**
- * A version that is not served closes the connection, as with Apache Kafka. Only the question which versions are served is
- * answered always (KIP-511); what follows its header is not looked at.
+ * As in Apache Kafka, an unsupported version closes the connection. Only ApiVersions always gets a response (KIP-511),
+ * and its body is not parsed.
  */
 function refuseVersion(api: Api, frame: Rope, correlationId: number): Rope {
   if (api.key !== apis.apiVersions.key) throw unservedVersion(frame, api)

@@ -1,6 +1,7 @@
 /**
- * When a writer appends a batch and when the batch waits: for commits, for a replica that lags, or for the next segment. Load is not
- * failure: the writer slows down to what its live replicas take. These functions only decide; `writer.ts` acts.
+ * Decides whether a writer appends a batch now or makes it wait: for commits, for a lagging replica or for the next
+ * segment. Overload is not treated as a failure; the writer slows down to the pace of its live replicas. These
+ * functions only decide, and `writer.ts` acts.
  */
 import type { NewBatch, SegmentLimits } from './events.ts'
 import { type Chain, isAlone, isDue, type Progress, type Turn, type Writer } from './state.ts'
@@ -13,7 +14,7 @@ export function uncommittedBytes(writer: Writer): number {
   return first === undefined ? 0 : writer.bytes - before
 }
 
-/** Fewer replicas answer than have to for a commit. */
+/** Whether fewer replicas are responding than a commit needs. */
 export function isStuck(chain: Chain, writer: Writer): boolean {
   if (isAlone(writer)) return false
   const { replicas, ackQuorum, next } = writer
@@ -25,7 +26,10 @@ export function isStuck(chain: Chain, writer: Writer): boolean {
   return answering < ackQuorum
 }
 
-/** Whether a batch may be appended now, if none waits before it. `isShort`: there are no nodes for a next segment. */
+/**
+ * Whether a batch may be appended now, provided that no other batch waits before it. `isShort` means that there are too
+ * few nodes for a next segment.
+ */
 export function mayAppend(view: View, writer: Writer, isShort: boolean, batch: Sized): boolean {
   if (!isShort && isFullFor(writer, batch.bytes, batch.limits)) return false
   return mayLeave(view, writer, isShort, batch.bytes) && !waitsForReplica(view.chain, writer)
@@ -34,9 +38,12 @@ export function mayAppend(view: View, writer: Writer, isShort: boolean, batch: S
 // ── commits
 
 /**
- * On its way to others there is no more of a partition than may be left if they go away, and of all partitions together no more than twice that;
- * what is left already takes nothing from those that go on. The rest waits for commits; where none can come, it is judged where it is appended.
- * One batch of a partition may always go.
+ * Whether the limits on uncommitted bytes allow another batch. These bytes stay in memory if the replicas fail, so one
+ * partition may have at most `stuckBytesMax` in flight, and all partitions together twice that. Bytes that are already
+ * stuck do not reduce the allowance of healthy partitions.
+ *
+ * Other batches wait for commits. If no commit can come, the batch passes here and the append decides. A partition may
+ * always have one batch in flight.
  */
 function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, bytes: number): boolean {
   const own = uncommittedBytes(writer)
@@ -52,27 +59,27 @@ function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, byte
 }
 
 /**
- * Whether the writer's buffer has room for a batch. Commits may take any time, so what waits for them has a bound for all partitions
- * together. A larger batch may wait alone.
+ * Whether the writer's buffer has space for a batch. Commits may take arbitrarily long, so the buffers of all
+ * partitions also share one limit. A batch above that limit may wait if it is the only one.
  */
 export function mayHold({ chain, store }: View, writer: Writer, bytes: number): boolean {
   const { bufferBytesMax, bufferBatchesMax } = chain.settings
   if (writer.buffer.length >= bufferBatchesMax) return false
   const isWriting = writer.phase === 'writing'
   const isAlone = isWriting && writer.buffer.length === 0
-  // It takes the place of the one batch that a partition may always have in flight.
+  // This batch takes the place of the one batch that a partition may always have in flight.
   if (isAlone && uncommittedBytes(writer) === 0) return true
   if (!isAlone && writer.bufferBytes + bytes > bufferBytesMax) return false
-  // While segments end, less is on its way.
+  // During a roll fewer bytes are in flight, so twice as many may be buffered.
   const heldBytesMax = isWriting ? store.stuckBytesMax : 2 * store.stuckBytesMax
   return chain.heldBytes + bytes <= Math.max(heldBytesMax, bytes)
 }
 
-// ── replicas that lag
+// ── lagging replicas
 
 /**
- * A replica that is far behind and makes progress sets the pace. One that is silent holds nothing up for long (L4): it is given up
- * later, by `watchReplicas`.
+ * Whether the writer must wait for a replica that is far behind but making progress. A silent replica does not block
+ * the writer for long (L4); `watchReplicas` later marks it as lost.
  */
 function waitsForReplica(chain: Chain, writer: Writer): boolean {
   for (const progress of writer.replicas) {
@@ -88,8 +95,8 @@ function lags({ settings }: Chain, writer: Writer, { state, durableBytes, durabl
 }
 
 /**
- * For each byte that a lagging replica acknowledges, the writer may append half a byte. So the replica catches up, and producers
- * do not stand still until it has.
+ * For each byte that a lagging replica acknowledges, the writer may append half a byte. The replica thus catches up
+ * without stopping producers completely.
  */
 export function earnCredit(chain: Chain, writer: Writer, progress: Progress, bytes: number): void {
   const earned = Math.min(progress.creditBytes + bytes / 2, chain.settings.lagBytesMax)
@@ -101,8 +108,9 @@ export function spendCredit({ replicas }: Writer, bytes: number): void {
 }
 
 /**
- * A full segment is sealed when its replicas have all of it: else a replica that is slower than the quorum would fall further behind with
- * each segment. One that has acknowledged nothing of this segment may be stalled, and gets less time.
+ * Whether the seal of a full segment should still wait for a live replica to get all of it. Otherwise a replica that is
+ * slower than the quorum would fall further behind with each segment. A replica that has acknowledged nothing of this
+ * segment may be stalled, and gets less time.
  */
 export function isCompleting(chain: Chain, { replicas, base, next }: Writer): boolean {
   const { lagWaitMs, drainMs } = chain.settings
@@ -112,7 +120,7 @@ export function isCompleting(chain: Chain, { replicas, base, next }: Writer): bo
   )
 }
 
-// ── the limits of a segment
+// ── segment limits
 
 export type Sized = Pick<NewBatch, 'bytes' | 'limits'>
 

@@ -1,6 +1,7 @@
 /**
- * A copy of a sealed segment: cut at the end, checked against the record, sealed for ever; and what it tells others: its bytes,
- * its summary, and the producers' state at its end.
+ * Seals a local replica of a sealed segment: truncates it at the segment's end, verifies it against the metadata and
+ * marks it immutable. Also serves other nodes' requests for a replica's batches, its summary and the producer state at
+ * its end.
  */
 import type { Offset } from '../base/ids.ts'
 import { noteBatch, type ProducerState, putProducer } from '../log/producers.ts'
@@ -10,12 +11,12 @@ import { hasChecksum, type Segment } from './segment.ts'
 import { type LocalSegment, postpone, send, type Turn, write } from './state.ts'
 import { type Later, later } from './store.ts'
 
-/** Seals the copy for ever if it is what the record says; else it is damaged. */
+/** Seals the replica if its checksum matches the segment's metadata, and marks it as damaged otherwise. */
 export function verifyAndSeal(turn: Turn, local: LocalSegment, segment: Segment): 'sealed' | 'damaged' | Later {
   const end = segment.end as Offset
   const facts = checksumAt(turn, local, end)
   if (facts === later) return later
-  // One that release 0.1.0 sealed: the record trusts the copy, and does not know what it comes to.
+  // Release 0.1.0 sealed segments without a checksum. Such a replica cannot be verified, and is trusted.
   const isTrusted = end > local.base && !hasChecksum(segment)
   local.found = null
   if (facts === null || (facts.checksum !== segment.checksum && !isTrusted)) {
@@ -52,9 +53,12 @@ function takeBack(local: LocalSegment): void {
   else putProducer(local.producers, undo.before)
 }
 
-// ── what others ask for
+// ── requests from other nodes
 
-/** The producers' state behind `batches`, which begin at the base of a segment. For stores that keep no such state of their own. */
+/**
+ * Returns the producer state after `batches`, which start at a segment's base. For stores that do not keep that state
+ * themselves.
+ */
 export function producersBehind(
   atBase: readonly ProducerState[] | null,
   batches: readonly Batch[],
@@ -67,7 +71,7 @@ export function producersBehind(
   return [...table.values()]
 }
 
-/** The producers' state at the end of a complete copy; null when this node has none. */
+/** Returns the producer state at the end of a sealed replica, or null if this node does not have it. */
 export function producersAtEnd({ chain, store }: Turn, local: LocalSegment): readonly ProducerState[] | null | Later {
   if (local.sealedEnd === null) return null
   if (local.producers === null) {
@@ -91,12 +95,15 @@ export function onProducers(turn: Turn, from: Peer, message: MessageOf<'producer
   send(turn, from.nodeId, 'control', { type: 'producersReply', segment, end, producers })
 }
 
-/** Bytes of a sealed copy, or, under the fence of a recovery, of what is durable here. */
+/**
+ * Serves batches of a sealed replica or, to the recoverer whose fence it holds, the synced batches of an unsealed one.
+ */
 export function onRead(turn: Turn, asker: Peer, message: MessageOf<'read'>): void {
   const { segment, epoch, from, bytesMax } = message
   const local = turn.chain.segments.get(segment)
   const end = local === undefined ? null : givableEnd(turn, local, epoch)
-  // Asked for before the bytes: what is there first is fetched once more for the other, and these are the smaller part.
+  // Get the producer state before the batches. The store gives each result only once, so the first must be fetched
+  // again while the second is pending, and the producer state is the smaller.
   const producers = end !== null && from === local?.base ? producersAtBase(turn, local) : null
   if (producers === later) {
     postpone(turn, asker, message)

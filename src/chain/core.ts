@@ -1,16 +1,16 @@
 /**
- * The door of the chain's core: one state per node, one function that moves it. `step` takes an event and tells what to do;
- * the driver performs the effects in order, and reads nothing from the state but through the queries.
+ * The entry point of the chain's core: one state per node, and one function that advances it. `step` takes an event and
+ * returns effects. The driver performs the effects in order, and reads the state only through the queries.
  *
- * The driver's part of the contract:
+ * The driver's contract:
  *
- * - Writes are numbered 1, 2, 3 … and become durable in that order; `durable` names the last. They are visible in the store
- *   before the next step.
- * - Messages may be lost, doubled, delayed and overtake each other. Who sent one is told by the connection.
- * - What the store answered `later` is told by `loaded`, once it is at hand.
- * - Ticks carry a monotonic clock. All waits are counted in ticks alone, and a tick counts for no more than `tickMsMax` of
- *   silence of the others: a node that stalled does not count its stall.
- * - After a `halt` nothing comes out any more.
+ * - Writes are numbered 1, 2, 3 … and become durable in that order; `durable` reports the latest. They are visible in
+ *   the store before the next step.
+ * - Messages may be lost, duplicated, delayed and reordered. The connection identifies their sender.
+ * - When the store has fetched data for which it returned `later`, the driver sends `loaded`.
+ * - Ticks carry a monotonic clock, and all waits are measured in ticks. One tick counts for at most `tickMsMax`, so a
+ *   node that stalled does not mistake its stall for silence of the other nodes.
+ * - After a `halt` the core emits no more effects.
  */
 import type { SegmentId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
@@ -98,13 +98,16 @@ export interface ChainOptions {
   readonly self: Peer
   readonly settings?: ChainSettings
   readonly restored: readonly RestoredSegment[]
-  /** The last stop was unclean: with flush: relaxed a segment of which nothing is left may have been acknowledged here. */
+  /**
+   * True after an unclean shutdown. With `flush: relaxed`, this node may then have acknowledged a segment of which
+   * nothing is left on disk.
+   */
   readonly mayHaveLost?: boolean
-  /** The time of day. */
+  /** The wall-clock time. */
   readonly wallMs?: number
 }
 
-/** A node at its start. Restored copies have no role before the record gives them one. */
+/** Creates a node's state at startup. Restored replicas get a role only when the partition's metadata arrives. */
 export function createChain({ self, settings, restored, mayHaveLost, wallMs }: ChainOptions): Chain {
   const chain: Chain = {
     self,
@@ -189,7 +192,7 @@ export function step(chain: Chain, event: ChainEvent, store: SegmentStore): Chai
   if (chain.halted !== null) return []
   const turn: Turn = { chain, store, effects: [], own: [] }
   onEvent(turn, event)
-  // What this node says to itself; the list grows while it is read.
+  // Process the messages that this node sent to itself. The list can grow during the loop.
   for (let i = 0; i < turn.own.length && chain.halted === null; i++) onMessage(turn, chain.self, turn.own[i]!)
   return turn.effects
 }
@@ -257,7 +260,9 @@ function onEvent(turn: Turn, event: ChainEvent): void {
   }
 }
 
-/** What an earlier boot of a node said may be untrue by now. */
+/**
+ * Whether a message comes from the peer's latest known incarnation. Messages from an earlier one may no longer be true.
+ */
 function isFromNow(chain: Chain, from: Peer): boolean {
   const known = chain.peers.get(from.nodeId)
   if (from.nodeId === chain.self.nodeId || !Number.isSafeInteger(from.incarnation)) return false
@@ -335,7 +340,7 @@ function resumeRollOf(turn: Turn, segment: SegmentId): void {
   if (writer !== undefined) resumeRoll(turn, writer)
 }
 
-/** Everything that waits for bytes of the segment goes on. */
+/** Resumes all work that was waiting for the store to load data of the segment. */
 function onLoaded(turn: Turn, segment: SegmentId): void {
   const { chain } = turn
   const ready = chain.postponed.filter(({ message }) => message.segment === segment)
@@ -355,7 +360,7 @@ function onLoaded(turn: Turn, segment: SegmentId): void {
   resumeRepair(turn, segment)
 }
 
-/** The writer's own copy obeys a recovery: then so does the writer. */
+/** Stops the writer if a recovery has fenced the writer's own replica. */
 function stopIfFenced(turn: Turn, segment: SegmentId): void {
   const writer = turn.chain.writers.get(segment)
   if (writer === undefined) return
@@ -376,7 +381,10 @@ function onWritten(turn: Turn, write: number): void {
   }
 }
 
-/** Late outcomes of what nobody waits for any more find nobody. */
+/**
+ * Routes a proposal's outcome to the operation that waits for it. An outcome that arrives after the operation has ended
+ * is ignored.
+ */
 function onOutcome(turn: Turn, proposal: number, outcome: ProposalOutcome): void {
   const { undecided, writers, recoveries, repairs, removals } = turn.chain
   const segment = undecided.get(proposal)
@@ -387,7 +395,7 @@ function onOutcome(turn: Turn, proposal: number, outcome: ProposalOutcome): void
   const removal = removals.get(segment)
   const isFor = (asked: Proposal | null | undefined) => asked?.number === proposal
   const isAwaited = isFor(writer?.roll?.proposal) || isFor(recovery?.proposal) || isFor(repair?.proposal)
-  // It may be asked for again, as the same request.
+  // After an unknown outcome the proposal stays open, because it is retried under the same request id.
   const isOpen = outcome.kind === 'unknown' && (isAwaited || isFor(removal?.proposal))
   if (!isOpen) undecided.delete(proposal)
   if (writer !== undefined && isFor(writer.roll?.proposal)) onSealOutcome(turn, writer, outcome)
@@ -414,7 +422,7 @@ function onTick(turn: Turn, nowMs: number): void {
     }
     if (writer === undefined || !isWaiting(writer)) chain.watched.delete(segment)
   }
-  // Where no acknowledgement comes any more, time alone tells that there is nothing to wait for.
+  // Resume held batches on ticks too: if acknowledgements have stopped, only a timeout ends their wait.
   if (chain.heldBytes > 0) for (const segment of chain.watched) resumeProduces(turn, chain.writers.get(segment))
   for (const recovery of chain.recoveries.values()) watchRecovery(turn, recovery)
   watchUnresumed(turn)
@@ -481,6 +489,6 @@ function onReplicaUp(turn: Turn, writer: Writer, { nodeId, diskId }: Peer): void
   if (progress === undefined || writer.phase === 'stopped') return
   if (progress.diskId !== diskId) loseReplica(turn, writer, progress, 'unfit')
   else if (progress.state === 'lost') revive(turn, writer, progress)
-  // Started again, it may not be able to vouch any more.
+  // The replica may have restarted and lost data, so probe whether it is still clean.
   else probe(turn, writer, progress)
 }

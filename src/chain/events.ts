@@ -1,50 +1,66 @@
 /**
- * What goes into the chain core and what comes out of it. `step(chain, event, store)` is a function of these alone: time,
- * chance, the disk, the metadata and the peers are outside.
+ * The inputs (events) and outputs (effects) of the chain's core. `step(chain, event, store)` depends only on its
+ * arguments; time, randomness, the disk, the metadata and the peers are all outside the core.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
 import type { Batch, ChainMessage, Peer } from './messages.ts'
 import type { Partition, PartitionId, Placement, Replica, SealReason } from './segment.ts'
 
-/** A batch whose offsets are yet to be given. */
+/** A batch that has not been assigned offsets yet. */
 export type NewBatch = Omit<Batch, 'base' | 'end'> & {
   readonly records: number
-  /** With `transaction.version` 2 every transaction has an epoch of its own: a producer that nobody knows here begins with sequence 0. */
+  /**
+   * True with `transaction.version` 2, where every transaction has its own producer epoch. A producer that is unknown
+   * to this partition must then start at sequence 0.
+   */
   readonly isOfOwnEpoch?: boolean
-  /** Identifies the client's connection: its batches keep their order, also without sequence numbers. */
+  /** Identifies the client's connection, whose batches keep their order even without sequence numbers. */
   readonly sender?: number | undefined
-  /** The limits of its topic. Left out for none but `rollBytes` and `rollRecords`. */
+  /** The topic's segment limits. If omitted, only `rollBytes` and `rollRecords` apply. */
   readonly limits?: SegmentLimits | undefined
 }
 
 export interface SegmentLimits {
-  /** A batch that would exceed it goes into the next segment. */
+  /** A batch that would exceed this size goes into the next segment. */
   readonly segmentBytes: number
-  /** The batch that reaches it is the segment's last. 0 for no limit. */
+  /** The batch that reaches this record count is the segment's last. 0 means no limit. */
   readonly segmentRecords: number
 }
 
 export type Acks = 0 | 1 | 'all'
 
 export type ChainEvent =
-  /** This node has applied a change of the partition's record; null: the partition is gone. In order, each version at most once. */
+  /**
+   * This node has applied a change to the partition's metadata; `record` is null if the partition was deleted. Versions
+   * arrive in order, each at most once.
+   */
   | { readonly type: 'metadata'; readonly partition: PartitionId; readonly record: Partition | null }
-  /** Behind the changes that were applied together: the newest id of a segment that the metadata have given out by then. */
+  /**
+   * Follows a set of `metadata` events that were applied together. `newest` is the highest segment id allocated up to
+   * that point.
+   */
   | { readonly type: 'segments'; readonly newest: SegmentId }
   | { readonly type: 'message'; readonly from: Peer; readonly message: ChainMessage }
-  /** Everything written up to `write` is synced. Cumulative; may be late, and may never come. */
+  /** All writes up to number `write` are synced. The event is cumulative; it may be delayed, or never arrive. */
   | { readonly type: 'durable'; readonly write: number }
   /**
-   * A batch is written before earlier writes are durable, and may be acknowledged; up to `end`. Of a topic with flush: relaxed that is
-   * enough; else it is synced. `durable` comes for it, too, in time, and all else waits for that.
+   * A segment's batches up to `end` were written ahead of earlier writes, and may be acknowledged. With `flush:
+   * relaxed` the write is enough; otherwise they were also synced (`isSynced`). A `durable` event still follows for
+   * them, and everything except the acknowledgement waits for it.
    */
   | { readonly type: 'written'; readonly segment: SegmentId; readonly end: Offset; readonly isSynced?: boolean }
-  /** The journal in the object store has a stored segment up to `end`, and every restore would find it there. Cumulative. */
+  /**
+   * The journal in the object store has a diskless segment up to `end`, and every restore would find it there.
+   * Cumulative.
+   */
   | { readonly type: 'journaled'; readonly segment: SegmentId; readonly end: Offset }
-  /** The store has what it answered `later` for. */
+  /** The store has fetched the data for which it returned `later`. */
   | { readonly type: 'loaded'; readonly segment: SegmentId }
-  /** The store has a complete copy that did not come through here: compaction made it. The record that names it is the next event. */
+  /**
+   * The store has a complete replica that compaction created, bypassing the core. The next event is the metadata that
+   * lists it.
+   */
   | { readonly type: 'adopted'; readonly copy: RestoredSegment }
   | {
       readonly type: 'produce'
@@ -53,28 +69,34 @@ export type ChainEvent =
       readonly batch: NewBatch
       readonly acks: Acks
     }
-  /** What a proposed command came to. `unknown`: it may have been applied, or may still be; the core asks again with the same number. */
+  /**
+   * The outcome of a proposed command. With `unknown` it may have been applied or may still be, and the core retries
+   * with the same number.
+   */
   | { readonly type: 'outcome'; readonly proposal: number; readonly outcome: ProposalOutcome }
   /**
-   * `nowMs`: the monotonic clock; it paces, it decides nothing about safety. `wallMs`: the time of day, by which silent producers are
-   * forgotten; within a minute or so is good enough.
+   * `nowMs` is the monotonic clock, which drives timeouts but has no effect on safety. `wallMs` is the wall-clock time,
+   * used to expire idle producers; it needs to be accurate only to about a minute.
    */
   | { readonly type: 'tick'; readonly nowMs: number; readonly wallMs?: number }
   /**
-   * This node's lease, as this node counts it: from the moment it sent the renewal that was granted. The newest word counts. It comes when the records here are at
-   * least as new as this boot's registration.
+   * The end of this node's lease, counted from the moment it sent the renewal that was granted. The latest event
+   * applies. It is sent only once the local metadata is at least as new as this incarnation's registration.
    */
   | { readonly type: 'lease'; readonly untilMs: number }
-  /** The next segment goes there: asked for by `place`, or ordered by the controller (rotation, drain, growing back). Null: not enough live nodes. */
+  /**
+   * The placement of the next segment, either in response to a `place` effect or ordered by the controller (rotation,
+   * drain, restoring the replica count). `next` is null if there are not enough live nodes.
+   */
   | {
       readonly type: 'placement'
       readonly partition: PartitionId
       readonly reason: SealReason
       readonly next: Placement | null
-      /** This node is about to stop: what is not committed by now is not waited for. */
+      /** True if this node is about to stop, so the roll does not wait for uncommitted batches. */
       readonly isUrgent?: boolean
     }
-  /** The controller wants this node to recover the unsealed segment; `spares` may take the place of lost replicas. */
+  /** The controller orders this node to recover the unsealed segment. `spares` may replace lost replicas. */
   | {
       readonly type: 'recover'
       readonly partition: PartitionId
@@ -83,8 +105,8 @@ export type ChainEvent =
       readonly spares: readonly Replica[]
     }
   /**
-   * The controller wants this node to hold a complete copy of a sealed segment; or, if it has one whose checksum the record does not
-   * know, to tell that.
+   * The controller orders this node to get a complete replica of a sealed segment. If the node has one and the metadata
+   * lacks the checksum, it reports the checksum instead.
    */
   | {
       readonly type: 'repair'
@@ -92,10 +114,10 @@ export type ChainEvent =
       readonly segment: SegmentId
       readonly sources: readonly NodeId[]
     }
-  /** The connection to a peer broke, or a new one stands. */
+  /** The connection to a peer broke (`peerDown`), or a new one was established (`peerUp`). */
   | { readonly type: 'peerDown'; readonly nodeId: NodeId }
   | { readonly type: 'peerUp'; readonly peer: Peer }
-  /** All nodes whose disks are full, as far as is known. */
+  /** All nodes whose disks are known to be full. */
   | { readonly type: 'full'; readonly nodes: readonly NodeId[] }
 
 export type ProposalOutcome =
@@ -103,7 +125,7 @@ export type ProposalOutcome =
   | { readonly kind: 'refused'; readonly error: string }
   | { readonly kind: 'unknown' }
 
-/** Commands of the metadata machine that the chain proposes; `cluster/commands.ts` encodes them. All conditional. */
+/** The metadata commands that the chain proposes, all of them conditional. `cluster/commands.ts` encodes them. */
 export type ChainCommand =
   | {
       readonly do: 'sealAndOpen'
@@ -124,7 +146,7 @@ export type ChainCommand =
       readonly do: 'beginRecovery'
       readonly partition: PartitionId
       readonly segment: SegmentId
-      /** The write epoch of the segment as the proposer knows it. The outcome's value is the recovery's epoch. */
+      /** The segment's write epoch as the proposer knows it. The value of the outcome is the new recovery epoch. */
       readonly epoch: number
       readonly recoverer: NodeId
     }
@@ -138,7 +160,10 @@ export type ChainCommand =
       readonly bytes: number
       readonly maxTimestamp: number
       readonly checksum: number
-      /** Who holds [base, end), as which incarnation it answered: refused when one of them has started again since. */
+      /**
+       * The replicas that hold [base, end), each with the incarnation in which it responded. The command is refused if
+       * one of them has restarted since.
+       */
       readonly complete: readonly Replica[]
       readonly next: Placement
     }
@@ -148,7 +173,7 @@ export type ChainCommand =
       readonly segment: SegmentId
       readonly replica: Replica
     }
-  /** Of a segment whose checksum the record does not know. */
+  /** Records the checksum of a sealed segment whose metadata lacks one. */
   | {
       readonly do: 'setChecksum'
       readonly partition: PartitionId
@@ -162,11 +187,14 @@ export type ChainCommand =
       readonly nodeId: NodeId
     }
 
-/** What the node's journal is told, in order. It is visible to `store` at once, and durable when `durable` says so. */
+/**
+ * An entry that the core writes to the node's journal, in order. It is visible through `store` immediately, and durable
+ * once a `durable` event covers it.
+ */
 export type ChainRecord =
   /**
-   * The segment exists here, with the producers' state at its base (null: not known here). `epoch` is its write epoch, 0 while
-   * that is not known. A second one for the same segment adds the producers' state and changes nothing else.
+   * Creates the local replica of a segment. `producers` is the producer state at its base, or null if unknown. `epoch`
+   * is its write epoch, or 0 if unknown. A second `open` for the same segment only adds the producer state.
    */
   | {
       readonly kind: 'open'
@@ -175,17 +203,23 @@ export type ChainRecord =
       readonly base: Offset
       readonly epoch: number
       readonly producers: readonly ProducerState[] | null
-      /** A cache copy: nothing that is written of it has to be durable, and the next start must not find it. */
+      /** Marks a cache copy. Its writes need not be durable, and it must be gone after a restart. */
       readonly isCache?: true
     }
   | { readonly kind: 'batch'; readonly segment: SegmentId; readonly batch: Batch }
   | { readonly kind: 'fence'; readonly segment: SegmentId; readonly epoch: number }
   | { readonly kind: 'truncate'; readonly segment: SegmentId; readonly end: Offset }
   | { readonly kind: 'seal'; readonly segment: SegmentId; readonly end: Offset; readonly checksum: number }
-  /** All that is held of the segment is given up (it is deleted, or damaged and about to be copied anew). */
+  /**
+   * Discards the local replica, because the segment is deleted or because the replica is damaged and about to be copied
+   * again.
+   */
   | { readonly kind: 'drop'; readonly segment: SegmentId }
 
-/** Kafka's names; the door maps them to codes. `NOT_ENOUGH_REPLICAS_AFTER_APPEND` may have been written. */
+/**
+ * Kafka error names, which the broker maps to codes. After `NOT_ENOUGH_REPLICAS_AFTER_APPEND` the batch may have been
+ * written.
+ */
 export type ProduceError =
   | 'NOT_LEADER_OR_FOLLOWER'
   | 'NOT_ENOUGH_REPLICAS'
@@ -200,29 +234,32 @@ export type ProduceError =
 
 export type ProduceResult =
   | { readonly ok: true; readonly base: Offset; readonly leaderEpoch: number }
-  /** `isDefinite`: the batch is not in the log and never will be. Otherwise nobody can tell yet. */
+  /** With `isDefinite`, the batch is not in the log and never will be. Otherwise its outcome is unknown. */
   | { readonly ok: false; readonly error: ProduceError; readonly isDefinite: boolean }
 
 export type ChainEffect =
   | { readonly do: 'write'; readonly write: number; readonly record: ChainRecord }
-  /** `control` never waits behind `data`. What must be durable before a message is durable when this comes. */
+  /**
+   * Sends a message. The `control` channel never waits behind `data`. The core emits this only after the writes that
+   * the message depends on are durable.
+   */
   | { readonly do: 'send'; readonly to: NodeId; readonly channel: 'data' | 'control'; readonly message: ChainMessage }
   | { readonly do: 'answer'; readonly token: number; readonly result: ProduceResult }
-  /** The same number again means the same request id: a retry. */
+  /** Proposes a metadata command. A repeated `proposal` number is a retry, and must use the same request id. */
   | { readonly do: 'propose'; readonly proposal: number; readonly command: ChainCommand }
-  /** Asks where the next segment should go; answered by a `placement`. */
+  /** Requests a placement for the next segment. The driver responds with a `placement` event. */
   | {
       readonly do: 'place'
       readonly partition: PartitionId
       readonly reason: SealReason
       readonly avoid: readonly NodeId[]
     }
-  /** Readers of this partition at this node may see more. */
+  /** The partition's high watermark on this node has advanced, so consumers can read more. */
   | { readonly do: 'readable'; readonly partition: PartitionId; readonly highWatermark: Offset }
-  /** Something that must never be, found in what peers or the metadata say: the node stops and tells. */
+  /** A peer's message or the metadata violates an invariant. The node must stop and report `sentence`. */
   | { readonly do: 'halt'; readonly sentence: string }
 
-/** What a node's disk holds of a segment when it starts. */
+/** A replica as found on the node's disk at startup. */
 export interface RestoredSegment {
   readonly partition: PartitionId
   readonly segment: SegmentId
@@ -231,15 +268,26 @@ export interface RestoredSegment {
   readonly fenceEpoch: number
   readonly end: Offset
   readonly sealedEnd: Offset | null
-  /** What is known to be committed; left out where nothing is. */
+  /** The offset up to which the segment is known to be committed. Omitted if unknown. */
   readonly commit?: Offset
-  /** By what the disk says; what that means says the record. */
+  /**
+   * The replica's condition according to the disk alone. The core interprets it once it has the partition's metadata.
+   */
   readonly standing: 'clean' | 'dirty' | 'damaged'
-  /** The stop was unclean: it may lack what was acknowledged before the sync, if anything of this topic is. */
+  /**
+   * True after an unclean shutdown. If the topic acknowledges before the sync, the replica may lack acknowledged
+   * records.
+   */
   readonly isUnsynced?: boolean
-  /** Of an unsealed copy; null where it is not known, and of sealed ones, for which the store is asked. */
+  /**
+   * The producer state at the base of an unsealed replica. Null if unknown, and for sealed replicas, whose state is
+   * read from the store.
+   */
   readonly producersAtBase: readonly ProducerState[] | null
-  /** Of what an unsealed copy holds: size, and the producers' state at its end (null: the store is asked). Else 0 and null. */
+  /**
+   * The size of an unsealed replica. `producers` is the producer state at its end, or null if it must be read from the
+   * store. For a sealed replica they are 0 and null.
+   */
   readonly bytes: number
   readonly producers: readonly ProducerState[] | null
 }

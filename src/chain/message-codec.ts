@@ -1,6 +1,6 @@
 /**
- * The chain's messages as bytes (docs/formats/peer.md). Batches travel behind their message, as they are stored, and what the chain
- * wants to know of them is read back out of their headers.
+ * Encodes and decodes the chain's messages (docs/formats/peer.md). Batches follow their message in their stored form,
+ * and the fields that the chain needs are read back from their headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { betweenNodes, type Kinds, kind, placeIn, UnionCodec, wordAt } from '../wire/kinds.ts'
@@ -38,13 +38,13 @@ const producers = nullableArray(
   }),
 )
 
-/** By their numbers on the wire. */
+/** On the wire, a value is encoded as its index in these lists. */
 const reasons: readonly Unfit[] = ['dirty', 'damaged', 'stranger']
 const standings: readonly Standing[] = ['clean', ...reasons]
 
 const named = (name: string) => ({ ...betweenNodes, name }) as const
 const ofSegment = { segment: segmentId, epoch: int64 }
-/** Where the epoch may be null: that is -1. */
+/** A null epoch is encoded as -1. */
 const toEpoch = (epoch: number | null) => epoch ?? -1
 const fromEpoch = (epoch: number) => (epoch < 0 ? null : epoch)
 
@@ -58,7 +58,8 @@ const kinds: Kinds<ChainMessage> = {
         mayWait: tagged(0, 0, bool, false),
       },
     }),
-    // Field by field: for each batch, a spread would cost more than the encoding.
+    // The fields are listed explicitly, because this runs for each batch and a spread would cost more than the
+    // encoding.
     ({ partition, segment, epoch, segmentBase, commit, producers, batches }) => {
       const mayWait = batches.length > 0 && batches.every(batch => payloadOf(batch).mayWait === true)
       return { partition, segment, epoch, segmentBase, commit, producers, mayWait }

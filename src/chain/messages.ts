@@ -1,40 +1,44 @@
 /**
- * What nodes say to each other about segments. Messages may be lost, doubled, delayed and reordered: each is either idempotent
- * or carries the epoch that tells whether it still counts. How they look on a socket is `wire/peer.ts`'s matter.
+ * The messages that nodes exchange about segments. They may be lost, duplicated, delayed and reordered, so each is
+ * either idempotent or carries an epoch that shows whether it is stale. `wire/peer.ts` defines their framing on a
+ * socket.
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
 import type { PartitionId } from './segment.ts'
 
-/** Who speaks. The connection's handshake has established it, together with the cluster. */
+/** The sender of a message. The connection's handshake has verified this identity and the cluster id. */
 export interface Peer {
   readonly nodeId: NodeId
   readonly diskId: DiskId
   readonly incarnation: number
 }
 
-/** A record batch as the chain sees it: its place, its header's facts, and bytes that it never looks into. */
+/** A record batch as the chain sees it: its offsets, some header fields, and an opaque payload. */
 export interface Batch {
   readonly base: Offset
   readonly end: Offset
   /** Size of `payload`. */
   readonly bytes: number
-  /** The batch's own checksum; equal batches at one offset have equal ones. */
+  /** The batch's own checksum. Replicas compare it to check that they have the same batch at an offset. */
   readonly crc: number
   readonly maxTimestamp: number
   /** -1 for a batch without an idempotent producer. */
   readonly producerId: number
   readonly producerEpoch: number
   readonly baseSequence: number
-  /** What it is to its producer's transaction; nothing where it is left out. */
+  /** The batch's role in its producer's transaction. Omitted for a non-transactional batch. */
   readonly transaction?: TransactionPart
   readonly payload: unknown
 }
 
 export type ChainMessage =
   // ── the writer and its replicas
-  /** In order, from `batches[0].base` on; no batches: only tells the commit offset and asks for the replica's end. */
+  /**
+   * Appends consecutive batches, starting at `batches[0].base`. Without batches it is a probe, which sends the commit
+   * offset and requests the replica's end.
+   */
   | {
       readonly type: 'append'
       readonly partition: PartitionId
@@ -43,18 +47,18 @@ export type ChainMessage =
       readonly segmentBase: Offset
       readonly batches: readonly Batch[]
       readonly commit: Offset
-      /** The producers' state at the segment's base; sent until the replica is known to have it. */
+      /** The producer state at the segment's base. It is sent until the replica is known to have it. */
       readonly producers: readonly ProducerState[] | null
     }
   /** Everything below `end` is durable at the sender. Cumulative. */
   | { readonly type: 'ack'; readonly segment: SegmentId; readonly epoch: number; readonly end: Offset }
-  /** The sender has not got what comes before an append that it was sent: go on from `end`. */
+  /** The replica lacks the batches before an append that it received. The writer must resend from `end`. */
   | { readonly type: 'gap'; readonly segment: SegmentId; readonly epoch: number; readonly end: Offset }
-  /** The sender answers a higher epoch than the one it was sent; nothing of that was taken. */
+  /** The replica is fenced at `fenceEpoch`, above the request's `epoch`, and has accepted nothing of the request. */
   | { readonly type: 'fenced'; readonly segment: SegmentId; readonly epoch: number; readonly fenceEpoch: number }
-  /** The sender cannot vouch for what it holds of this segment, and takes nothing more of it. */
+  /** The sender's replica of this segment cannot be trusted, and accepts no more appends. */
   | { readonly type: 'unfit'; readonly segment: SegmentId; readonly epoch: number; readonly reason: Unfit }
-  /** One message per pair of peers: the segments whose commit offset advanced. */
+  /** The segments whose commit offset has advanced, combined into one message per peer. */
   | {
       readonly type: 'commits'
       readonly commits: readonly { readonly segment: SegmentId; readonly epoch: number; readonly commit: Offset }[]
@@ -65,7 +69,7 @@ export type ChainMessage =
       readonly partition: PartitionId
       readonly segment: SegmentId
       readonly segmentBase: Offset
-      /** The epoch of the recovery: nothing with a lower one is accepted any more. */
+      /** The recovery's epoch. From now on the replica accepts nothing with a lower one. */
       readonly epoch: number
     }
   /** The fence is durable, and so is everything below `end`. */
@@ -75,7 +79,7 @@ export type ChainMessage =
       readonly epoch: number
       readonly standing: Standing
       readonly end: Offset
-      /** The highest commit offset that the sender was told of. */
+      /** The highest commit offset that the replica has learned. */
       readonly commit: Offset
     }
   | {
@@ -84,12 +88,18 @@ export type ChainMessage =
       readonly segment: SegmentId
       readonly segmentBase: Offset
       readonly epoch: number
-      /** Known to be committed: a copy of all of it need not wait in memory until the segment is sealed. */
+      /**
+       * The offset known to be committed. With it, a node that receives the whole segment need not keep all of it in
+       * memory until the seal.
+       */
       readonly commit: Offset
       readonly batches: readonly Batch[]
       readonly producers: readonly ProducerState[] | null
     }
-  /** Everything below `end` is durable at the sender, under this recovery's epoch. `isGap`: go on from `end`. */
+  /**
+   * Everything below `end` is durable at the sender, under this recovery's epoch. With `isGap`, the recoverer must
+   * resend from `end`.
+   */
   | {
       readonly type: 'recoveryAck'
       readonly segment: SegmentId
@@ -98,7 +108,10 @@ export type ChainMessage =
       readonly isGap: boolean
     }
   // ── copying
-  /** Asks for bytes: of an unsealed segment only with the epoch of the fence that the holder has; else of a sealed one. */
+  /**
+   * Requests batches. For an unsealed segment, `epoch` must equal the replica's fence epoch. For a sealed segment it is
+   * null.
+   */
   | {
       readonly type: 'read'
       readonly segment: SegmentId
@@ -111,11 +124,11 @@ export type ChainMessage =
       readonly segment: SegmentId
       readonly epoch: number | null
       readonly from: Offset
-      /** Empty: the sender has nothing there that it may give. */
+      /** Empty if the sender has no batches at that offset that it may serve. */
       readonly batches: readonly Batch[]
       readonly producers: readonly ProducerState[] | null
     }
-  /** Asks a replica that is fenced with `epoch` what [base, end) comes to. */
+  /** Requests the size, maximum timestamp and checksum of [base, end) from a replica that is fenced with `epoch`. */
   | { readonly type: 'summary'; readonly segment: SegmentId; readonly epoch: number; readonly end: Offset }
   | {
       readonly type: 'summaryReply'
@@ -126,20 +139,23 @@ export type ChainMessage =
       readonly maxTimestamp: number
       readonly checksum: number
     }
-  /** Asks a holder of a complete copy for the producers' state at the segment's end. */
+  /** Requests the producer state at the segment's end from a node with a complete replica. */
   | { readonly type: 'producers'; readonly segment: SegmentId }
   | {
       readonly type: 'producersReply'
       readonly segment: SegmentId
       readonly end: Offset
-      /** Null: the sender does not hold a complete copy. */
+      /** Null if the sender has no complete replica or does not know the state. */
       readonly producers: readonly ProducerState[] | null
     }
 
 export type MessageOf<Type extends ChainMessage['type']> = Extract<ChainMessage, { readonly type: Type }>
 
-/** Why a replica cannot vouch: it may have lost what it acknowledged, or its disk is damaged, or is another one. */
+/**
+ * Why a replica cannot be trusted. `dirty`: it may have lost acknowledged data. `damaged`: its data is corrupt.
+ * `stranger`: this disk is not a replica of the segment.
+ */
 export type Unfit = 'dirty' | 'damaged' | 'stranger'
 
-/** `clean`: `end` is all that this disk ever acknowledged, or more. */
+/** A replica's condition. `clean` means that its `end` covers everything that this disk has ever acknowledged. */
 export type Standing = 'clean' | Unfit

@@ -1,6 +1,6 @@
 /**
- * What the chain never looks into, as it is in production: a record batch as it is stored. Everything else that the chain wants
- * to know of a batch is in the batch itself, so that it travels and is kept as these bytes alone.
+ * The production form of a batch's opaque payload: the record batch as it is stored. All other fields of the chain's
+ * `Batch` can be derived from it, so only these bytes are sent and stored.
  */
 import { advance } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
@@ -8,11 +8,14 @@ import type { StoredBatch } from '../wire/record-batch.ts'
 import type { Batch } from './messages.ts'
 
 export interface BatchPayload extends StoredBatch {
-  /** Its producer loses nothing if the replicas wait for more batches before they sync it. Left out for no. */
+  /**
+   * True if the replicas may delay the sync to wait for more batches, because that does not slow the producer. Default:
+   * false.
+   */
   readonly mayWait?: boolean
 }
 
-/** A stored batch as the chain sees it. Its header must have been checked. */
+/** Converts a stored batch to the chain's `Batch`. Its header must already be validated. */
 export function batchOf(payload: BatchPayload): Batch {
   const { baseOffset, bytes, crc, maxTimestamp, producerId, producerEpoch, baseSequence, lastOffsetDelta } =
     payload.header

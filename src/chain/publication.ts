@@ -1,6 +1,6 @@
 /**
- * Tells the replicas of the segments written here what is committed, where no append does: one message per peer, which lists
- * the segments whose commit offset advanced; none when none did.
+ * Sends commit offsets to the replicas of the segments that this node writes, when no append has carried them. Each
+ * peer gets one message that lists the segments whose commit offset has advanced, and no message if there are none.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { ChainMessage } from './messages.ts'

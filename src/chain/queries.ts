@@ -1,6 +1,7 @@
 /**
- * What the rest of the node asks the chain's core: who serves an offset and how far readers may see (R5), where the log ends,
- * what this node is in a partition, and whom it knows as producers. Nothing here changes anything, but for `forgetProducers`.
+ * Queries of the chain's core for the rest of the node: which node serves an offset and how far consumers may read
+ * (R5), the log end offset, this node's role in a partition, and the producer state. All are read-only except
+ * `forgetProducers`.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { expireProducers, type ProducerState, type ProducerTable } from '../log/producers.ts'
@@ -10,27 +11,30 @@ import { type Chain, isAlone, type LocalSegment, type PartitionState } from './s
 import { highWatermarkOf } from './watermark.ts'
 
 export type ReadLimit =
-  /** This node serves the offset from `segment`, and may show everything below `end`. */
+  /** This node serves the offset from `segment`, and may return everything below `end`. */
   | { readonly kind: 'here'; readonly segment: SegmentId; readonly end: Offset }
-  /** Nothing is there yet, as far as this node knows: wait, or ask another one. */
+  /** As far as this node knows, the offset is not committed yet. The consumer should wait or try another node. */
   | { readonly kind: 'wait'; readonly end: Offset }
-  /** This node has no copy of the segment, or not all of a sealed one; these nodes have. */
+  /** This node has no replica of the segment, or only part of a sealed one. The nodes in `holders` have it. */
   | { readonly kind: 'elsewhere'; readonly segment: SegmentId; readonly holders: readonly NodeId[] }
-  /** The same, and the archive has it up to `end`; perhaps no node does. */
+  /** Like `elsewhere`, but tiered storage has the segment up to `end`. `holders` may be empty. */
   | {
       readonly kind: 'archived'
       readonly segment: SegmentId
       readonly end: Offset
       readonly holders: readonly NodeId[]
     }
-  /** Below the log start. */
+  /** The offset is below the log start offset. */
   | { readonly kind: 'gone'; readonly start: Offset }
   | { readonly kind: 'unknown' }
 
 const recordOf = (chain: Chain, partition: PartitionId): PartitionState['record'] =>
   chain.partitions.get(partitionKey(partition))?.record ?? null
 
-/** R5: up to min(end of the copy, known commit) of the unsealed segment, up to the end of a sealed and complete one. */
+/**
+ * Returns where and how far `offset` can be read (R5). An unsealed segment is readable up to the lower of the replica's
+ * end and the known commit offset. A sealed, complete one is readable to its end.
+ */
 export function readLimit(chain: Chain, partition: PartitionId, offset: Offset): ReadLimit {
   const record = recordOf(chain, partition)
   if (record === null) return { kind: 'unknown' }
@@ -50,7 +54,7 @@ export function readLimit(chain: Chain, partition: PartitionId, offset: Offset):
     : { kind: 'elsewhere', segment: segment.id, holders }
 }
 
-/** Kafka's: what is committed as far as this node knows. */
+/** Returns the partition's high watermark: the commit offset as far as this node knows. */
 export function highWatermark(chain: Chain, partition: PartitionId): Offset {
   const state = chain.partitions.get(partitionKey(partition))
   return state === undefined ? (0 as Offset) : highWatermarkOf(chain, state)
@@ -68,8 +72,9 @@ export function roleOf(chain: Chain, partition: PartitionId): Role {
 }
 
 /**
- * Whether no other node can have taken over the partition, whatever this node has not heard: it writes the only replica, which every
- * recovery has to fence, and has not proposed a next segment on another node.
+ * Whether no other node can have taken over the partition, even if this node's metadata is stale. That holds if this
+ * node writes the only replica, which any recovery would have to fence, and has not proposed a next segment on another
+ * node.
  */
 export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
   const writing = chain.partitions.get(partitionKey(partition))?.writing ?? null
@@ -82,8 +87,8 @@ export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
 }
 
 /**
- * Whether anything waits for time to pass. A node by itself that has nothing under way needs no ticks; one with others around it
- * always does, as it measures its lease by them.
+ * Whether any work is waiting for a timeout. An idle standalone broker needs no ticks. A node of a cluster always needs
+ * them, because it measures its lease by them.
  */
 export function needsTicks(chain: Chain): boolean {
   const { watched, recoveries, unresumed, repairs, removals, unpublished, behind } = chain
@@ -91,14 +96,17 @@ export function needsTicks(chain: Chain): boolean {
   return counts + unpublished.size + behind.size > 0
 }
 
-/** Copies that the record does not name, and that are kept because nothing proves that they may go. */
+/**
+ * Returns the local replicas that the metadata does not list. They are kept because nothing proves that they may be
+ * deleted.
+ */
 export function strays(chain: Chain): readonly SegmentId[] {
   const isStray = ({ partition, id }: LocalSegment) =>
     !recordOf(chain, partition)?.chain.some(segment => segment.id === id)
   return [...chain.segments.values()].filter(isStray).map(({ id }) => id)
 }
 
-/** Partitions without a record of which the start found something. */
+/** Returns the partitions that were found on disk at startup but are not in the metadata. */
 export function foundAlone({ partitions, segments }: Chain): readonly PartitionId[] {
   const wasFound = (id: SegmentId) => segments.get(id)?.openedBy === 0
   return [...partitions.values()].flatMap(({ id, record, copies }) =>
@@ -106,32 +114,35 @@ export function foundAlone({ partitions, segments }: Chain): readonly PartitionI
   )
 }
 
-/** LEO: behind the last record that this node has of the partition, committed or not. */
+/** Returns the log end offset: the offset after this node's last record of the partition, committed or not. */
 export function logEnd(chain: Chain, partition: PartitionId): Offset {
   const last = recordOf(chain, partition)?.chain.at(-1)
   if (last === undefined) return 0 as Offset
   return endOf(chain, last.id) ?? last.end ?? last.base
 }
 
-/** How far a segment is committed that this node writes; null for any other. Behind it the store must have everything at hand. */
+/**
+ * Returns the commit offset of a segment that this node writes, or null for any other. The store must keep everything
+ * after that offset in memory.
+ */
 export function commitAsWriter(chain: Chain, segment: SegmentId): Offset | null {
   return chain.writers.get(segment)?.commit ?? null
 }
 
-/** Of this node's copy of a segment; null when it has none. */
+/** Returns the end offset of this node's replica of a segment, or null if it has none. */
 export function endOf(chain: Chain, segment: SegmentId): Offset | null {
   return chain.segments.get(segment)?.end ?? null
 }
 
-// ── idempotent producers, as the newest copy here knows them
+// ── producer state, from this node's newest replica
 
-/** Whether this node writes the partition and is yet to hear what its producers did before: others are asked. */
+/** Whether this node writes the partition but is still fetching the producer state from other nodes. */
 export function asksForProducers(chain: Chain, partition: PartitionId): boolean {
   const writing = chain.partitions.get(partitionKey(partition))?.writing ?? null
   return writing !== null && chain.writers.get(writing)?.phase === 'starting'
 }
 
-/** Null: this node has no copy of the newest segment, or does not know them. */
+/** Returns null if this node has no replica of the newest segment, or does not know its producer state. */
 function newestProducers(chain: Chain, partition: PartitionId): ProducerTable | null {
   const state = chain.partitions.get(partitionKey(partition))
   const newest = state?.writing ?? state?.record?.chain.at(-1)?.id
@@ -147,8 +158,8 @@ export function producersOf(chain: Chain, partition: PartitionId): Iterable<Prod
 }
 
 /**
- * Forgets producers whose latest batch came before `seenBeforeMs`, by the time of day: of one partition, or of all (null). How many
- * went.
+ * Expires the producers whose latest batch arrived before the wall-clock time `seenBeforeMs`, in one partition or, with
+ * null, in all. Returns how many were removed.
  */
 export function forgetProducers(chain: Chain, partition: PartitionId | null, seenBeforeMs: number): number {
   const states = partition === null ? chain.partitions.values() : [chain.partitions.get(partitionKey(partition))]

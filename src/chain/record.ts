@@ -1,7 +1,7 @@
 /**
- * What follows from the partition's record when this node applies a change of it: copies of sealed segments are cut, checked
- * and sealed (R6), deleted ones dropped; the writer of an old segment ends and that of the new one begins; recoveries and
- * repairs that are over end. The record is the truth: whatever this node believed is measured by it.
+ * Reconciles this node with a change of a partition's metadata (its `record`). Replicas of sealed segments are
+ * truncated, verified and sealed (R6), and deleted ones are dropped. The old segment's writer stops, and the new one's
+ * starts. Finished recoveries and repairs end. The metadata is authoritative and overrides any local state.
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
@@ -38,7 +38,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
     return
   }
   const state = stateOf(turn.chain, partition)
-  // Each version comes once and in order; anything else is an echo.
+  // Versions arrive once and in order, so any other is a duplicate.
   if (state.record !== null && record.version <= state.record.version) return
   const shown = highWatermarkOf(turn.chain, state)
   const changed = changedSegments(state, record)
@@ -65,8 +65,9 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
 }
 
 /**
- * The first lease: from here on the records are those of this boot. What an older one might have told wrong is settled now: what copies
- * are by their records, which are missing, and which are too many.
+ * Runs when the first lease arrives, which proves that the local metadata is current for this incarnation. It makes the
+ * decisions that stale metadata could have got wrong: the condition of each replica, and which replicas are missing or
+ * surplus.
  */
 export function onFirstLease(turn: Turn): void {
   const { segments, partitions } = turn.chain
@@ -80,7 +81,7 @@ export function onFirstLease(turn: Turn): void {
   }
 }
 
-/** The partition is gone by decision, and so is all that was held of it. */
+/** Handles a deleted partition: stops all its work and drops its replicas. */
 function forget(turn: Turn, key: PartitionKey): void {
   const { chain } = turn
   const state = chain.partitions.get(key)
@@ -101,17 +102,17 @@ function forget(turn: Turn, key: PartitionKey): void {
   chain.partitions.delete(key)
 }
 
-// ── what has changed
+// ── finding the changes
 
 /**
- * The segments of the record that are not the very ones of the version before, so that a change costs what it changes and not
- * what the chain is long. Null where that is not all: versions were skipped, segments are gone, or there are copies that the
- * record did not name.
+ * Returns the segments that differ from the previous version, so that the cost of a change does not depend on the
+ * chain's length. Returns null if a full pass is needed: versions were skipped, segments were removed, or this node has
+ * replicas that the metadata did not list.
  */
 function changedSegments(state: PartitionState, record: Partition): readonly Segment[] | null {
   const before = state.record
   if (before === null || record.version !== before.version + 1 || state.hasStrays) return null
-  // Retention takes segments off the front, of which this node has nothing any more.
+  // Retention removes segments from the front. That needs no full pass if this node has no replicas of them.
   const start = before.chain.findIndex(({ id }) => id === record.chain[0]?.id)
   if (start < 0 || before.chain.slice(0, start).some(({ id }) => state.copies.has(id))) return null
   const changed: Segment[] = []
@@ -125,7 +126,7 @@ function changedSegments(state: PartitionState, record: Partition): readonly Seg
   return changed
 }
 
-// ── copies
+// ── local replicas
 
 function fitAll(turn: Turn, state: PartitionState, record: Partition): void {
   const { segments, repairs } = turn.chain
@@ -142,16 +143,18 @@ function fitAll(turn: Turn, state: PartitionState, record: Partition): void {
 function fitOne(turn: Turn, record: Partition, segment: Segment): void {
   const local = turn.chain.segments.get(segment.id)
   if (local === undefined) return
-  // The record of a stored segment names its cache copy for as long as that is to be kept and read.
+  // The metadata of a diskless segment lists its cache copy for as long as that copy must be kept and read.
   if (isStored(segment) && segment.end !== null && !isReplica(segment, turn.chain.self)) {
     dropCopy(turn, local)
     return
   }
   judge(turn.chain, local, segment, record)
-  // A fence made the copy, and perhaps was lost with a crash: then it is open for its writer, like one that was never fenced.
+  // A fence created this replica, and a crash may have lost the fence. The replica then accepts its writer, like one
+  // that was never fenced.
   if (local.epoch === 0) learnEpoch(local, segment)
   const isLastSealed = record.chain.at(-2) === segment
-  // What is to be deleted is dropped when the next writer has looked what the copy knows of the producers.
+  // Seal the last sealed segment even if it is being deleted. It is dropped only after the next writer has read its
+  // producer state.
   if (segment.end !== null && (segment.state === 'sealed' || isLastSealed)) sealLocal(turn, local, segment)
   else if (segment.state === 'deleting') return
   else meetWriter(turn, local, segment)
@@ -159,7 +162,10 @@ function fitOne(turn: Turn, record: Partition, segment: Segment): void {
   if (!isRecent) forgetProducers(local)
 }
 
-/** Of the only copy what is left is served; where there are others, one of them is whole. */
+/**
+ * Sets the condition of a replica found at startup. A damaged sole replica still serves what is left of it. If there
+ * are other replicas, one of them is intact, so this one is marked as damaged.
+ */
 function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment, { config }: Partition): void {
   const { found } = local
   if (found === null) return
@@ -176,13 +182,16 @@ function dropDeleted(turn: Turn, { id, state }: Segment): void {
   if (local !== undefined) dropCopy(turn, local)
 }
 
-/** After a start nothing is known to be committed: the writer is asked, even if it has nothing to send. */
+/** After a restart the replica's commit offset is unknown, so it asks the writer, which may have no appends to send. */
 function meetWriter({ chain }: Turn, local: LocalSegment, { writer }: Segment): void {
   local.writer ??= writer
   if (local.standing === 'clean' && local.end > local.commit) chain.behind.add(local.id)
 }
 
-/** Producers' states are carried from a segment to the next; nobody asks for older ones. */
+/**
+ * Frees the producer state of the third-newest segment. That state is only passed from one segment to the next, so
+ * older ones are never requested.
+ */
 function forgetOldProducers({ chain }: Turn, record: Partition): void {
   const third = record.chain.at(-3)
   const local = third && chain.segments.get(third.id)
@@ -190,7 +199,7 @@ function forgetOldProducers({ chain }: Turn, record: Partition): void {
 }
 
 function fitStray(turn: Turn, state: PartitionState, local: LocalSegment, record: Partition): void {
-  // A cache copy is made from the record, so it is never ahead of it.
+  // A cache copy is created from the metadata, so it cannot be ahead of it and is safe to drop.
   if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {
     dropCopy(turn, local)
     return
@@ -199,7 +208,7 @@ function fitStray(turn: Turn, state: PartitionState, local: LocalSegment, record
   if (record.nextEpoch >= Math.max(local.epoch, local.fenceEpoch)) quarantine(turn, local)
 }
 
-/** Kept as it is: it is over, but nothing says why. */
+/** Closes a replica but keeps its data. Its segment has ended, but the metadata does not show why. */
 function quarantine({ chain }: Turn, local: LocalSegment): void {
   local.isClosed = true
   chain.behind.delete(local.id)
@@ -207,9 +216,9 @@ function quarantine({ chain }: Turn, local: LocalSegment): void {
 }
 
 /**
- * An empty segment that was replaced by another at the same base. A segment with a record in it would have been sealed behind
- * its base, and its successor would begin there; so nothing in this copy was ever committed. Anything else that the record
- * does not name is kept: it is not for a copy to decide that the record is right.
+ * Whether the replica belongs to an empty segment that was replaced by another at the same base. A segment with a
+ * committed record would have been sealed after its base, and its successor would start there. So nothing in this
+ * replica was ever committed. Any other replica that the metadata does not list is kept, in case the metadata is wrong.
  */
 function isReplacedEmpty(local: LocalSegment, { chain, config }: Partition): boolean {
   const epoch = Math.max(local.epoch, local.fenceEpoch)
@@ -219,27 +228,33 @@ function isReplacedEmpty(local: LocalSegment, { chain, config }: Partition): boo
 }
 
 /**
- * Compaction made another segment of it, and perhaps of others: that has all of it that anybody may still want. So it is with a copy in
- * part: only what compaction replaced can begin inside its segment, and be older.
+ * Whether compaction has replaced this replica's segment, possibly together with others. The new segment has all the
+ * records that are still needed. This also holds for a partial replica: only a replaced segment can be older than the
+ * compacted one and begin inside it.
  */
 function isCompacted(local: LocalSegment, { chain, config }: Partition): boolean {
   const { id, base, sealedEnd } = local
   return chain.some(segment => {
     if (segment.sealReason !== 'compaction' || segment.id <= id || segment.end === null) return false
-    // Where a segment may be ended without its only copy, a part may be all that is left of what was lost.
+    // With `uncleanSeal`, a segment can be sealed without its only replica, so a partial replica may be all that is
+    // left of the lost records.
     if (sealedEnd === null) return !config.uncleanSeal && segment.base <= base && base < segment.end
     return segment.base <= base && sealedEnd <= segment.end
   })
 }
 
-/** R6: cut above the end, check, seal. What cannot be sealed is not served as complete, and waits for a repair. */
+/**
+ * R6: truncates the replica above the segment's end, verifies it and seals it. A replica that cannot be sealed is not
+ * served as complete, and waits for a repair.
+ */
 function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
   const { chain } = turn
   const end = segment.end as Offset
   local.isClosed = true
   chain.behind.delete(local.id)
   if (knowsOtherEnd(local, end) && mayLackCommitted(stateOf(chain, local.partition).record as Partition, segment)) {
-    // What was committed here cannot be cut off: the replica is made anew from one that ends where the record says.
+    // Records that were committed here cannot be truncated. Drop the replica, so that it is copied again from one that
+    // ends where the metadata says.
     if (local.sealedEnd !== null || local.end > end) {
       dropCopy(turn, local)
       return
@@ -254,12 +269,13 @@ function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
     halt(turn, `segment ${local.id} is sealed at ${end}, below the commit offset ${local.commit} known here`)
     return
   }
-  // The only replica has lost what it acknowledged.
+  // The segment's only replica lost records that it had acknowledged, so this cache copy no longer matches it.
   if (local.isCache && local.commit > end) {
     dropCopy(turn, local)
     return
   }
-  // The segment was cut down to this replica, which was being completed: nothing is left to fetch.
+  // A forced recovery shortened the segment to this replica's end while it was under repair, so nothing is left to
+  // fetch.
   if (segment.sealReason === 'forced recovery' && !hasChecksum(segment)) chain.repairs.delete(local.id)
   if (local.standing === 'damaged' || chain.repairs.has(local.id)) return
   if (local.end >= end) verifyAndSeal(turn, local, segment)
@@ -269,7 +285,7 @@ function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
 const knowsOtherEnd = ({ sealedEnd, commit }: LocalSegment, end: Offset) =>
   sealedEnd === null ? commit > end : sealedEnd !== end
 
-/** The store has what it takes to check a copy that the record had sealed before. */
+/** Retries the seal of a replica once the store has loaded the data needed to verify it. */
 export function sealLoaded(turn: Turn, id: SegmentId): void {
   const local = turn.chain.segments.get(id)
   const segment = local && segmentRecord(turn.chain, local.partition, id)
@@ -277,14 +293,14 @@ export function sealLoaded(turn: Turn, id: SegmentId): void {
   sealLocal(turn, local, segment)
 }
 
-/** What they were at the base stands in the sealed copy. */
+/** Frees a replica's producer state. The state at its base can be read back from the store once the seal is durable. */
 function forgetProducers(local: LocalSegment): void {
   local.producers = null
   local.undo.length = 0
   if (local.isSealDurable) local.producersAtBase = null
 }
 
-/** The seal of a copy is durable, and there may be newer ones by now. */
+/** Called when a replica's seal is durable. Frees its producer state unless it is one of the two newest segments. */
 export function forgetIfOld({ chain }: Turn, local: LocalSegment): void {
   const record = stateOf(chain, local.partition).record
   const isRecent = record?.chain.at(-1)?.id === local.id || record?.chain.at(-2)?.id === local.id
@@ -302,7 +318,7 @@ function endOldWriter(turn: Turn, state: PartitionState, record: Partition): Car
     state.writing = null
     return endWriting(turn, writer, record)
   }
-  // Somebody recovers it: from here on the record refuses what this writer would ask for.
+  // A recovery has begun, so the metadata would refuse this writer's commands from now on.
   if (open.state !== 'open') stopWriting(turn, writer)
   return null
 }
@@ -319,7 +335,8 @@ function beginNewWriter(
   const { nodeId, incarnation } = chain.self
   const isMine = open?.state === 'open' && open.writer === nodeId && open.writerIncarnation === incarnation
   if (open === null || !isMine || chain.segments.has(open.id) || isPerhapsLost(chain, record, open)) {
-    // A fence came before this record: somebody recovers the segment that would have been this node's.
+    // This node will not write the new segment, for example because a recovery's fence arrived before this metadata.
+    // Refuse the carried batches.
     if (carried !== null) refuseWaiting(turn, carried)
     resumeWriting(turn, state, record)
     return
@@ -332,7 +349,10 @@ function beginNewWriter(
   if (writer?.phase === 'starting') askProducers(turn, writer)
 }
 
-/** Also of what this node has just begun to write: a record may tell of both at once. */
+/**
+ * Stops the writer of a segment from an earlier cluster generation. This includes a writer that has just started,
+ * because one metadata update can contain both changes.
+ */
 function endEarlierLife(turn: Turn, record: Partition): void {
   const open = unsealed(record)
   const writer = open === null ? undefined : turn.chain.writers.get(open.id)
@@ -340,8 +360,8 @@ function endEarlierLife(turn: Turn, record: Partition): void {
 }
 
 /**
- * Only this node knows the producers at the end of its stored segment. The next writer may have asked before this node had applied the seal,
- * and would not ask again for seconds.
+ * Sends the producer state at the end of a diskless segment to the next writer, because only this node has it. That
+ * writer may have asked before this node applied the seal, and would not ask again for seconds.
  */
 function passProducersOn(turn: Turn, segment: SegmentId, record: Partition): void {
   const [open, before, local] = [unsealed(record), record.chain.at(-2), turn.chain.segments.get(segment)]
@@ -351,7 +371,10 @@ function passProducersOn(turn: Turn, segment: SegmentId, record: Partition): voi
   send(turn, open.writer, 'control', { type: 'producersReply', segment, end: local.sealedEnd, producers })
 }
 
-/** The topic has become a stored one, or is none any more: what comes from here on belongs in the next segment. */
+/**
+ * Rolls the segment if the topic has become diskless or stopped being diskless, because new records then belong in the
+ * next segment.
+ */
 function followFlush(turn: Turn, record: Partition): void {
   const open = unsealed(record)
   const writer = open === null ? undefined : turn.chain.writers.get(open.id)
@@ -360,7 +383,10 @@ function followFlush(turn: Turn, record: Partition): void {
   askPlace(turn, writer, 'replicas wanted')
 }
 
-/** What a copy of a segment that began at the same offset, and is being replaced, knows of the producers there. */
+/**
+ * Returns the producer state at the new segment's base, taken from a local replica of a replaced segment with the same
+ * base. Null if there is none.
+ */
 function producersHere({ chain }: Turn, state: PartitionState, record: Partition): readonly ProducerState[] | null {
   const open = unsealed(record)
   if (open === null || open.writer !== chain.self.nodeId || chain.segments.has(open.id)) return null

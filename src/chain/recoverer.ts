@@ -1,16 +1,16 @@
 /**
- * Ends a segment whose writer is gone, on the controller's order. The recoverer's own copy, if it has one, is asked like the
- * others, by messages to itself.
+ * Recovers and seals a segment whose writer has failed, on the controller's order. If the recoverer has a replica
+ * itself, it treats that one like the others, through messages to itself.
  *
  *     beginning ──epoch──► fencing ──fence quorum──► copying ──quorum has the tail──► completing ──record──► over
  *                             ▲                                                          │
  *                             └───────────── a replica has started again ────────────────┘
  *
- * Why the longest clean copy is the end: whatever was committed was acknowledged by an acknowledgement quorum, and every fence
- * quorum has one of those, which acknowledged before it was fenced. What is longer than that was never denied to anybody.
+ * The segment ends at the longest clean replica. Every committed record was acknowledged by an acknowledgement quorum,
+ * and every fence quorum includes one of those replicas, which acknowledged the record before it was fenced. Keeping
+ * records beyond the commit offset is safe, because no producer got a definite error for them.
  *
- * A crash at any point leaves nothing behind that matters: another recovery starts with a higher epoch, and a replica obeys the
- * highest.
+ * A crash at any point is harmless: another recovery starts with a higher epoch, and replicas obey the highest one.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
@@ -86,7 +86,8 @@ export function onRecoveryOutcome(turn: Turn, recovery: Recovery, outcome: Propo
   if (recovery.phase !== 'completing') return
   recovery.proposal = null
   if (outcome.kind === 'done') recovery.phase = 'done'
-  // A replica has started again, or the placement is stale; if somebody else recovers, the record will end this.
+  // Refused, because a replica has restarted or the placement is stale, so fence again. If another node has taken over
+  // the recovery, the metadata will end this one.
   else startFencing(turn, recovery)
 }
 
@@ -108,7 +109,7 @@ function endRecovery({ chain }: Turn, recovery: Recovery): void {
   if (state.recovering === recovery.segment) state.recovering = null
 }
 
-/** The record shows a seal, or a recovery that began after this one. */
+/** Ends the local recovery if the metadata shows a seal, or a recovery that began later. */
 export function noteRecovered(turn: Turn, state: PartitionState, record: Partition): void {
   const recovery = state.recovering === null ? undefined : turn.chain.recoveries.get(state.recovering)
   if (recovery !== undefined && isOver(recovery, record)) endRecovery(turn, recovery)
@@ -122,7 +123,7 @@ function isOver(recovery: Recovery, record: Partition): boolean {
   return recovery.epoch > 0 && (segment.recoveryEpoch ?? 0) > recovery.epoch
 }
 
-/** A replica obeys a later recovery. */
+/** Ends this recovery, because a replica has been fenced by a later one. */
 export function onRecovererFenced(turn: Turn, message: MessageOf<'fenced'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || message.fenceEpoch <= recovery.epoch) return
@@ -153,7 +154,7 @@ export function onFenceReply(turn: Turn, from: Peer, message: MessageOf<'fenceRe
   if (recovery === undefined || recovery.epoch !== message.epoch) return
   const recorded = recovery.replicas.find(({ nodeId }) => nodeId === from.nodeId)
   if (recorded === undefined || message.end < recovery.base) return
-  // CLEAN: the disk that acknowledged, and it vouches for what it holds.
+  // CLEAN: the reply comes from the same disk that acknowledged the appends, and that disk has lost none of them.
   const isClean = vouches(recovery, message.standing) && recorded.diskId === from.diskId
   if (isClean) recovery.commit = Math.max(recovery.commit, message.commit) as Offset
   recovery.replies.set(from.nodeId, { replica: replicaOf(from), isClean, end: message.end })
@@ -162,20 +163,26 @@ export function onFenceReply(turn: Turn, from: Peer, message: MessageOf<'fenceRe
   checkCommit(turn, recovery)
 }
 
-/** What a dirty copy has lost, others may have; if it is the only one, what is left is all that there will ever be. */
+/**
+ * Whether a replica's reply counts. A dirty replica does not, because others may have what it lost. A sole replica
+ * counts even if dirty, because no more data can ever be found.
+ */
 function vouches({ replicas }: Recovery, standing: Standing): boolean {
   return standing === 'clean' || (standing === 'dirty' && replicas.length === 1)
 }
 
 const replicaOf = ({ nodeId, diskId, incarnation }: Peer): Replica => ({ nodeId, diskId, incarnation })
 
-/** `isLate`: the wait for replicas beyond the quorum is over. */
+/**
+ * Chooses the segment's end once a fence quorum has replied. `isLate` means that the wait for the remaining replicas
+ * has expired.
+ */
 function decide(turn: Turn, recovery: Recovery, isLate: boolean): void {
   const { replies, replicas, fenceQuorum, base } = recovery
   const clean = [...replies.values()].filter(({ isClean }) => isClean)
   if (clean.length < fenceQuorum) return
   if (replies.size < replicas.length && !isLate) return
-  // MAX: what the longest clean copy holds. It has everything that was ever committed.
+  // MAX: the end of the longest clean replica, which has every record that was ever committed.
   recovery.end = clean.reduce<number>((end, reply) => Math.max(end, reply.end), base) as Offset
   recovery.phase = 'copying'
   recovery.progressMs = turn.chain.pacedMs
@@ -184,7 +191,10 @@ function decide(turn: Turn, recovery: Recovery, isLate: boolean): void {
   copy(turn, recovery)
 }
 
-/** An only copy that may be given up can come back with what was committed, and is over all the same. */
+/**
+ * Halts the node if the chosen end is below a known commit offset. Exempt is a sole replica that may be given up: it
+ * can return with committed records after its segment has ended without them.
+ */
 function checkCommit(turn: Turn, { phase, commit, end, partition, segment, isUncleanAllowed }: Recovery): void {
   if (phase === 'fencing' || isUncleanAllowed || commit <= end) return
   const { record } = stateOf(turn.chain, partition)
@@ -206,13 +216,13 @@ function addLate(turn: Turn, recovery: Recovery, from: Peer, end: Offset): void 
 
 // ── copying the tail
 
-/** Until an acknowledgement quorum holds everything below the end. */
+/** Copies the tail to replicas until an acknowledgement quorum holds everything below the end. */
 function copy(turn: Turn, recovery: Recovery): void {
   if (recovery.phase !== 'copying' || turn.chain.halted !== null) return
   const holders = holdersOf(recovery)
-  // Nothing needs no copies: the segment is replaced in place.
+  // An empty segment needs no copying; it is replaced in place.
   const isEmpty = recovery.end === recovery.base
-  // TAIL: what is sealed is committed, so a quorum must hold it.
+  // TAIL: sealing commits all records of the segment, so a quorum must hold them first.
   if (isEmpty || holders.length >= recovery.ackQuorum) {
     complete(turn, recovery, holders)
     return
@@ -226,18 +236,21 @@ function copy(turn: Turn, recovery: Recovery): void {
 const holdersOf = ({ targets, end }: Recovery): readonly CopyTarget[] =>
   [...targets.values()].filter(({ durableEnd, isUnfit }) => durableEnd >= end && !isUnfit)
 
-/** Nodes outside the segment take part where too few replicas are left. */
+/** Adds spare nodes as copy targets if too few usable replicas are left. */
 function addSpares(recovery: Recovery): void {
   const fit = [...recovery.targets.values()].filter(({ isUnfit }) => !isUnfit).length
   if (fit >= recovery.ackQuorum) return
   for (const spare of recovery.spares) {
-    // A node whose disk was replaced may take the place of itself.
+    // A node with a new disk can be a spare for its own former replica.
     const isReplica = recovery.replicas.some(({ nodeId, diskId }) => nodeId === spare.nodeId && diskId === spare.diskId)
     if (!isReplica && !recovery.targets.has(spare.nodeId)) addTarget(recovery, spare, recovery.base)
   }
 }
 
-/** From the own copy where that is complete, else through another one's. */
+/**
+ * Sends the next part of the tail to a target: from the local replica if that is complete, otherwise by reading from
+ * another replica first.
+ */
 function feed(turn: Turn, recovery: Recovery, target: CopyTarget): void {
   const { chain, store } = turn
   const { segment, epoch, targets, end } = recovery
@@ -278,7 +291,7 @@ function sendTail(
   })
 }
 
-/** The store has what it takes to copy the tail, or to complete. */
+/** Resumes a recovery once the store has loaded the data needed to copy the tail or to complete. */
 export function resumeRecovery(turn: Turn, segment: SegmentId): void {
   const recovery = turn.chain.recoveries.get(segment)
   if (recovery !== undefined) copy(turn, recovery)
@@ -328,7 +341,8 @@ function complete(turn: Turn, recovery: Recovery, holders: readonly CopyTarget[]
   const facts = own ? store.summary(segment, end) : null
   if (facts !== null && facts !== later) {
     const local = chain.segments.get(segment)
-    // The record will say the same, and the next segment waits for what this copy knows: its bytes are not read once more then.
+    // Remember the checksum. The metadata will have the same one, so the seal need not reread the replica while the
+    // next segment waits for its producer state.
     if (local !== undefined) local.proposed = { end, checksum: facts.checksum }
     proposeCompletion(turn, recovery, holders, facts)
     return
@@ -373,7 +387,7 @@ function proposeCompletion(
   recovery.proposal = propose(turn, command)
 }
 
-// ── time
+// ── timeouts
 
 export function watchRecovery(turn: Turn, recovery: Recovery): void {
   const { chain } = turn
@@ -395,7 +409,8 @@ function watchCopying(turn: Turn, recovery: Recovery): void {
   const { chain } = turn
   const { resendMs, replicaTimeoutMs } = chain.settings
   if (isDue(chain, recovery.progressMs, replicaTimeoutMs)) {
-    // Whoever holds the tail may be gone for ever. Any fence quorum that answers now knows a sound end, if perhaps a lower one.
+    // The replica with the tail may be gone for good, so fence again. Any fence quorum that replies now gives a safe
+    // end, though possibly a lower one.
     startFencing(turn, recovery)
     sendFences(turn, recovery)
   } else if (isDue(chain, recovery.sentMs, resendMs)) {
@@ -405,7 +420,10 @@ function watchCopying(turn: Turn, recovery: Recovery): void {
   }
 }
 
-/** The topic would rather lose what its only copy holds than wait for it. */
+/**
+ * Seals the segment as empty. With `uncleanSeal`, the topic prefers losing the records of its only replica to waiting
+ * for it.
+ */
 function giveUp(turn: Turn, recovery: Recovery): void {
   recovery.end = recovery.base
   proposeCompletion(turn, recovery, [], { bytes: 0, maxTimestamp: -1, checksum: 0 })

@@ -1,6 +1,6 @@
 /**
- * The end of a copy: its bytes are dropped when the record says that the segment is deleted, and when they are gone for good
- * the record is told, until it says so itself.
+ * Removes local replicas. When the metadata marks a segment as deleted, the node drops its replica. Once the drop is
+ * durable, the node proposes `removeReplica`, and retries until the metadata shows it.
  */
 import type { SegmentId } from '../base/ids.ts'
 import type { ProposalOutcome } from './events.ts'
@@ -24,7 +24,7 @@ export function dropCopy(turn: Turn, local: LocalSegment): void {
   chain.pending.push({ write: number, kind: 'drop', segment: local.id })
   chain.segments.delete(local.id)
   chain.behind.delete(local.id)
-  // What was to be compared with it is nothing to begin another one with.
+  // Discard postponed messages: they were meant to be compared with this replica, and must not create a new one.
   if (chain.postponed.length > 0) forgetPostponed(chain, local.id)
   const { copies, caches } = stateOf(chain, local.partition)
   copies.delete(local.id)
@@ -36,8 +36,12 @@ function forgetPostponed({ postponed }: Chain, id: SegmentId): void {
 }
 
 /**
- * A sealed segment whose record does not name this node (any more), and of which others have all: the topic wants fewer copies, or wants
- * them elsewhere; or the archive has it, and no node has to. Before the first lease the record may be one from before this boot, and not show what a boot before it had told.
+ * Drops the replica of a sealed segment that no longer lists this node, provided that another node has a complete
+ * replica or none is needed. That happens when the topic wants fewer replicas, after a reassignment, or once the
+ * segment is in tiered storage.
+ *
+ * It waits for the first lease. Before that, the metadata may be stale and lack a replica that an earlier incarnation
+ * of this node added.
  */
 export function dropSurplus(turn: Turn, segment: Segment): void {
   const { chain } = turn
@@ -48,8 +52,8 @@ export function dropSurplus(turn: Turn, segment: Segment): void {
 }
 
 /**
- * The cache copy of a sealed segment goes once the records can be read elsewhere. The newest stays while this node goes on writing the
- * partition, for consumers that are a little behind.
+ * Drops the cache copies of sealed segments once their records can be read from a replica or the object store. The
+ * newest one stays while this node still writes the partition, for consumers that lag slightly.
  */
 export function evictCaches(turn: Turn, state: PartitionState, record: Partition): void {
   const { chain } = turn
@@ -63,7 +67,10 @@ export function evictCaches(turn: Turn, state: PartitionState, record: Partition
   }
 }
 
-/** A drop is durable: nothing of it can come back. */
+/**
+ * Called when a drop is durable, so that the replica cannot reappear after a crash. Proposes its removal from the
+ * metadata.
+ */
 export function onDropped(turn: Turn, segment: SegmentId): void {
   const removal = turn.chain.removals.get(segment)
   if (removal === undefined || removal.proposal !== null || isStillHere(turn, segment)) return
@@ -81,12 +88,15 @@ function tell(turn: Turn, removal: Removal): void {
   removal.proposal = propose(turn, { do: 'removeReplica', partition, segment, nodeId })
 }
 
-/** Deleted segments that name this node, and of which it has nothing (any more). */
+/**
+ * Starts a removal for each deleted segment that still lists this node. It is proposed once no local data of the
+ * segment is left.
+ */
 export function noteRemovals(turn: Turn, state: PartitionState, record: Partition): void {
   const { chain } = turn
   for (const segment of record.chain) {
     const { id } = segment
-    // Deleted segments are the oldest.
+    // Deleted segments are at the start of the chain.
     if (segment.state !== 'deleting') break
     if (!isNamed(turn, segment)) chain.removals.delete(id)
     else if (!chain.removals.has(id)) {
@@ -98,8 +108,8 @@ export function noteRemovals(turn: Turn, state: PartitionState, record: Partitio
 }
 
 /**
- * A refusal may mean the request and not what it asks for: one that was answered too late to be remembered. Then it is asked anew, as
- * no change of the record may ever come that would bring it up again.
+ * A refusal may concern only the request and not the removal: its request id may have been too old for the metadata to
+ * remember. The removal is then proposed again as a new request, because no later metadata change might trigger it.
  */
 export function onRemovalOutcome(turn: Turn, removal: Removal, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return

@@ -1,8 +1,10 @@
 /**
- * Makes this node's copy of a sealed segment complete, on the controller's order: from the end of what is here, or from the
- * start where what is here is damaged, read piece by piece from a holder, checked against the record, sealed, and only then
- * told to the record. Copies elsewhere are not touched, so a repair never lessens their number. A store that checks its replicas
- * (`ReplicaChecks`) decides when a damaged one may go, and when a sealed one may be counted.
+ * Completes this node's replica of a sealed segment, on the controller's order. It reads piece by piece from a node
+ * with a complete replica, starting at the local end, or at the base if the local data is damaged. It then verifies the
+ * checksum against the metadata, seals the replica, and only then proposes `addReplica`.
+ *
+ * Other replicas are not touched, so a repair never reduces their number. A store that verifies its replicas
+ * (`ReplicaChecks`) decides when a damaged one may be dropped, and when a sealed one may be counted as complete.
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
@@ -38,7 +40,7 @@ export function onRepair(
     known.sources = others
     return
   }
-  // A replica is made anew: a cache copy would be gone after the next start.
+  // A cache copy cannot become the replica, because it would be gone after a restart.
   const local = chain.segments.get(id)
   if (local?.isCache === true) dropCopy(turn, local)
   const repair: Repair = {
@@ -56,14 +58,17 @@ export function onRepair(
   goOn(turn, repair, segment)
 }
 
-/** Nothing is left to do for it here. A copy can only be made of what can be checked. */
+/**
+ * Whether this node has no repair work for the segment. Without a checksum no new replica can be made, because it could
+ * not be verified; only a complete replica has work then, which is to report the checksum.
+ */
 function isDone(turn: Turn, segment: Segment): boolean {
   if (needsNoReplica(segment)) return true
   const isHere = isRecorded(turn, segment)
   return hasChecksum(segment) ? isHere : !isHere
 }
 
-/** The record says that this very disk has all of it, and it has. */
+/** Whether the metadata lists this disk as a complete replica, and the replica really is sealed and clean. */
 function isRecorded({ chain }: Turn, segment: Segment): boolean {
   const local = chain.segments.get(segment.id)
   const isHere = local?.isSealDurable === true && local.standing === 'clean'
@@ -75,9 +80,11 @@ function isCountedOn({ self }: Chain, segment: Segment): boolean {
 }
 
 /**
- * After a change of the segment's record. A repair may be over; and one may begin without an order, where the record counts on a
- * copy that this node finds it has not: damaged, or acknowledged and lost (flush: relaxed). Nobody else can know. Before the first lease
- * the record may be one from before this boot, and count on what was given up since.
+ * Updates repairs after a change of the segment's metadata. It ends a finished repair. It also starts one without the
+ * controller's order if the metadata counts this replica as complete but it is damaged or has lost acknowledged data
+ * (`flush: relaxed`); no other node can know that.
+ *
+ * Such a repair waits for the first lease, because stale metadata may count a replica that has since been given up.
  */
 export function fitRepair(turn: Turn, state: PartitionState, segment: Segment): void {
   const { chain } = turn
@@ -110,7 +117,10 @@ function goOn(turn: Turn, repair: Repair, segment: Segment): void {
   else if (local.sealedEnd === null && local.durableEnd >= segment.end!) finishCopy(turn, repair, local, segment)
 }
 
-/** Whether a damaged copy is here that must not be replaced yet. One that the store has rebuilt is clean from here on. */
+/**
+ * Whether the local replica is damaged and must not be replaced yet. If the store has rebuilt it, this marks it as
+ * clean.
+ */
 function keepsDamaged({ chain, store }: Turn, { id }: Segment): boolean {
   const local = chain.segments.get(id)
   if (local?.standing !== 'damaged') return false
@@ -122,7 +132,7 @@ function keepsDamaged({ chain, store }: Turn, { id }: Segment): boolean {
   return verdict === 'keep'
 }
 
-/** This node has the only copies that there are, or one of them. */
+/** Proposes the checksum of a segment whose metadata lacks one. This node has one of its complete replicas. */
 function tellChecksum(turn: Turn, repair: Repair, { id, end }: Segment): void {
   const facts = turn.store.summary(id, end as Offset)
   if (facts === later || repair.proposal !== null) return
@@ -131,7 +141,7 @@ function tellChecksum(turn: Turn, repair: Repair, { id, end }: Segment): void {
   else repair.proposal = propose(turn, { do: 'setChecksum', partition, segment: id, checksum: facts.checksum })
 }
 
-/** What is here and can be gone on with; null: the copy begins anew. */
+/** Returns the local replica if the repair can continue from it, or null if copying must start from the base. */
 function usableCopy(turn: Turn, segment: Segment): LocalSegment | null {
   const local = turn.chain.segments.get(segment.id)
   if (local === undefined || local.standing === 'damaged') return null
@@ -140,7 +150,7 @@ function usableCopy(turn: Turn, segment: Segment): LocalSegment | null {
   return local
 }
 
-/** A damaged copy is given up when there is something in its place, not before. */
+/** Creates an empty replica. A damaged one is dropped only now, when there is data to replace it. */
 function newCopy(
   turn: Turn,
   { partition }: Repair,
@@ -151,12 +161,16 @@ function newCopy(
   if (damaged !== undefined) dropCopy(turn, damaged)
   const local = openLocal(turn, partition, segment.id, segment.base, segment.writeEpoch, producers)
   local.isClosed = true
-  // There may have been one here that was fenced. After a crash this one must not obey a writer that does not know that it is over.
+  // An earlier replica here may have been fenced, so fence this one too. After a crash it must not accept a writer that
+  // does not know that the segment has ended.
   raiseFence(turn, local, stateOf(turn.chain, partition).record?.nextEpoch ?? segment.writeEpoch, null)
   return local
 }
 
-/** Without room for it nothing is asked for; the next tick looks again. */
+/**
+ * Requests the next piece from a source. If the store has no capacity for it, nothing is requested, and the next tick
+ * checks again.
+ */
 function readNext(turn: Turn, repair: Repair, from: Offset): void {
   const { chain, store } = turn
   const source = repair.sources[repair.source % Math.max(1, repair.sources.length)]
@@ -183,7 +197,7 @@ export function onCopyRead(turn: Turn, message: MessageOf<'readReply'>): void {
     return
   }
   const bytes = batches.reduce((sum, batch) => sum + batch.bytes, 0)
-  // A batch may be longer than what was asked for, and others may have taken the room meanwhile.
+  // Check the capacity again: a batch may be larger than requested, and other writes may have used the space meanwhile.
   if (!turn.store.hasRoom(repair.partition, bytes)) {
     repair.nextMs = chain.pacedMs + chain.settings.resendMs
     return
@@ -195,14 +209,14 @@ export function onCopyRead(turn: Turn, message: MessageOf<'readReply'>): void {
   if (local.end < segment.end) readNext(turn, repair, local.end)
 }
 
-/** At once would be a loop among sources that have nothing. */
+/** Switches to the next source after a delay. An immediate retry would spin among sources that have nothing. */
 function askAnother({ chain }: Turn, repair: Repair): void {
   repair.source = (repair.source + 1) % Math.max(1, repair.sources.length)
   repair.isReading = false
   repair.nextMs = chain.pacedMs + chain.settings.resendMs
 }
 
-/** All bytes are durable: they are checked, and sealed if they are what the record says. */
+/** Called when copied batches are durable. Once all are, it verifies the replica against the metadata and seals it. */
 export function onCopied(turn: Turn, local: LocalSegment): void {
   const repair = turn.chain.repairs.get(local.id)
   const segment = repair && segmentRecord(turn.chain, repair.partition, local.id)
@@ -211,18 +225,18 @@ export function onCopied(turn: Turn, local: LocalSegment): void {
 }
 
 function finishCopy(turn: Turn, repair: Repair, local: LocalSegment, segment: Segment): void {
-  // Whoever gave it, or this disk, is wrong: from the start, from another one.
+  // Either the source or this disk has bad data, so start over with another source.
   if (verifyAndSeal(turn, local, segment) === 'damaged') askAnother(turn, repair)
 }
 
-/** The store has what it takes to check the copy. */
+/** Resumes a repair once the store has loaded the data needed to verify the replica. */
 export function resumeRepair(turn: Turn, id: SegmentId): void {
   const repair = turn.chain.repairs.get(id)
   const segment = repair && segmentRecord(turn.chain, repair.partition, id)
   if (repair?.proposal === null && segment?.state === 'sealed') goOn(turn, repair, segment)
 }
 
-/** The verified copy is durable, and may be counted on. */
+/** Called when the verified replica's seal is durable, so that it can be reported as complete. */
 export function onSealDurable(turn: Turn, local: LocalSegment): void {
   const repair = turn.chain.repairs.get(local.id)
   if (repair !== undefined) tell(turn, repair)
@@ -233,12 +247,15 @@ function tell(turn: Turn, repair: Repair): void {
   const { partition, segment } = repair
   const local = turn.chain.segments.get(segment)
   const wasSealedAtStart = local?.openedBy === 0 && local.atStart === null
-  // The next tick asks again.
+  // The store does not allow it yet; the next tick tries again.
   if (turn.store.checks?.mayCount(segment, wasSealedAtStart) === false) return
   repair.proposal = propose(turn, { do: 'addReplica', partition, segment, replica: turn.chain.self })
 }
 
-/** The outcome may come before the record that shows it: until then the copy is under way, and not one too many. */
+/**
+ * The outcome may arrive before the metadata that shows it. The repair stays active until then, so that the replica is
+ * not dropped as surplus.
+ */
 export function onRepairOutcome(turn: Turn, repair: Repair, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
   repair.shownAt = outcome.kind === 'done' ? outcome.value : 0

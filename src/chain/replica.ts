@@ -1,8 +1,10 @@
 /**
- * This node's copies of segments that are not sealed yet: what they accept and from whom, what they answer, and when. The
- * writer's own copy is one of them. A copy is a contiguous prefix of the segment, so (fence epoch, end) says all of it.
+ * The replica's side of the protocol, for this node's unsealed segments: which appends and fences a replica accepts,
+ * and when it responds. The writer's own replica uses the same code. A replica is a contiguous prefix of the segment,
+ * so (fence epoch, end) describes it fully.
  *
- * Rules: R1-R4, R8, R9 of docs/internals/protocol.md. Whatever is answered is answered when the journal has it (`onDurable`).
+ * Implements rules R1-R4, R8 and R9 of docs/internals/protocol.md. A write is acknowledged only once the journal has
+ * made it durable (`onDurable`).
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { noteBatch, type ProducerState } from '../log/producers.ts'
@@ -31,7 +33,7 @@ import { later } from './store.ts'
 
 // ── opening
 
-/** Makes an empty copy. */
+/** Creates an empty local replica. */
 export function openLocal(
   turn: Turn,
   partition: PartitionId,
@@ -101,7 +103,7 @@ export function stateOf(chain: Chain, partition: PartitionId): PartitionState {
   return state
 }
 
-/** The record says under which epoch the copy is written. */
+/** Raises the replica's epochs to the write epoch in the segment's metadata record. */
 export function learnEpoch(local: LocalSegment, { writeEpoch }: Segment): void {
   local.epoch = writeEpoch
   local.fenceEpoch = Math.max(local.fenceEpoch, writeEpoch)
@@ -112,19 +114,21 @@ export function segmentRecord(chain: Chain, partition: PartitionId, id: SegmentI
   return chain.partitions.get(partitionKey(partition))?.record?.chain.findLast(segment => segment.id === id)
 }
 
-/** What this node may say of a segment of which it has nothing. */
+/** How to treat a message about a segment of which this node has no replica. */
 type Absence =
-  /** It was never here, and what comes of it may be taken. */
+  /** The segment was never on this node, so a replica may be created. */
   | { readonly kind: 'new' }
-  /** It is over: whoever asks acts on an old record. `epoch` is one that was given out since. */
+  /**
+   * The segment has ended, so the sender's metadata is stale. `epoch` is a higher epoch with which to fence the sender.
+   */
   | { readonly kind: 'over'; readonly epoch: number }
   | { readonly kind: 'unfit'; readonly reason: Unfit }
-  /** Nothing to say before this node knows more. */
+  /** This node cannot respond until it has newer metadata. */
   | { readonly kind: 'unclear' }
 
 function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: number): Absence {
   const record = chain.partitions.get(partitionKey(partition))?.record ?? null
-  // Its topic was deleted; what still comes of it is from before.
+  // The segment's topic was deleted, so the message is stale.
   if (record === null && id <= chain.newestSegment) return { kind: 'over', epoch: epoch + 1 }
   const segment = record?.chain.findLast(each => each.id === id)
   if (record !== null && segment === undefined && record.nextEpoch >= epoch)
@@ -133,20 +137,25 @@ function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: n
     return { kind: 'over', epoch: record.nextEpoch + 1 }
   if (segment !== undefined && !isReplica(segment, chain.self)) return { kind: 'unfit', reason: 'stranger' }
   if (!chain.mayHaveLost) return { kind: 'new' }
-  // By the first lease this node knows all that was opened before this boot.
+  // Once it has its first lease, this node knows all segments that were opened before its restart, so an unknown one
+  // must be new.
   if (segment === undefined) return { kind: chain.isCurrent ? 'new' : 'unclear' }
   if (record?.config.flush === 'sync' || !mayAckUnsynced(segment)) return { kind: 'new' }
-  // Opened for an earlier boot of this node, it may have been written, acknowledged and lost.
+  // If the segment was opened for an earlier incarnation of this node, that one may have acknowledged records and then
+  // lost them.
   const mine = segment.replicas.find(({ nodeId }) => nodeId === chain.self.nodeId)
   if (mine === undefined) return { kind: 'unclear' }
   return mine.incarnation === chain.self.incarnation ? { kind: 'new' } : { kind: 'unfit', reason: 'dirty' }
 }
 
-/** What the start found of it counts for something or not, as its record says: nothing is said of it before that is here. */
+/**
+ * Whether the replica's condition after a restart is still undecided. That depends on the segment's metadata, so the
+ * replica does not respond until that has arrived.
+ */
 const isUnclear = (chain: Chain, { found, isClosed, partition, id }: LocalSegment) =>
   found !== null && !isClosed && segmentRecord(chain, partition, id) === undefined
 
-// ── appends of the writer
+// ── appends from the writer
 
 export function onAppend(turn: Turn, from: Peer, message: MessageOf<'append'>): void {
   const local = turn.chain.segments.get(message.segment) ?? openForWriter(turn, from, message)
@@ -164,8 +173,9 @@ export function onAppend(turn: Turn, from: Peer, message: MessageOf<'append'>): 
 }
 
 /**
- * Without room what is new has not come: its writer sends it again, and after a while goes on without this copy. What is held already is answered
- * all the same, as it cannot leave memory before the writer knows of it.
+ * Drops the new batches of an append if the store has no capacity for them. The writer resends them, and eventually
+ * continues without this replica. Batches that the replica already has are still acknowledged, because they cannot
+ * leave memory until the writer knows of them.
  */
 function withinRoom({ store }: Turn, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
   let heldCount = 0
@@ -195,14 +205,18 @@ function openForWriter(turn: Turn, from: Peer, message: MessageOf<'append'>): Lo
   return openLocal(turn, partition, segment, segmentBase, epoch, producers)
 }
 
-/** What is refused is answered here. */
+/**
+ * Checks that an append comes from the segment's writer and may be accepted. If not, it sends the refusal where one is
+ * due.
+ */
 function isItsWriter(turn: Turn, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
-  // R1: a fenced copy takes nothing from below its fence.
+  // R1: a replica accepts no append with an epoch below its fence.
   if (message.epoch < local.fenceEpoch) {
     sendFenced(turn, from.nodeId, message, local.fenceEpoch)
     return false
   }
-  // A segment has one write epoch and one writer for ever; a higher epoch than the fence can only be made up.
+  // A segment has only one write epoch and one writer, so an append with any other epoch is invalid, even one above the
+  // fence.
   if (local.epoch !== message.epoch || message.segmentBase !== local.base) return false
   if ((local.writer ?? from.nodeId) !== from.nodeId) return false
   if (local.standing !== 'clean') {
@@ -218,11 +232,14 @@ function isItsWriter(turn: Turn, local: LocalSegment, from: Peer, message: Messa
   return true
 }
 
-/** Tells whoever writes a segment that is over: its epoch does not count any more. */
+/** Returns an epoch above all known ones, to fence a writer or recoverer of a segment that has ended. */
 const epochBeyond = (chain: Chain, local: LocalSegment) =>
   Math.max(stateOf(chain, local.partition).record?.nextEpoch ?? 0, local.fenceEpoch) + 1
 
-/** Only a copy that was made by a fence does not know the producers at its base. */
+/**
+ * Stores the producer state at the replica's base if it is missing. That is the case for a replica that a fence
+ * created.
+ */
 export function learnProducers(turn: Turn, local: LocalSegment, producers: readonly ProducerState[] | null): void {
   if (producers === null || local.producersAtBase !== null) return
   local.producersAtBase = producers
@@ -231,10 +248,13 @@ export function learnProducers(turn: Turn, local: LocalSegment, producers: reado
   write(turn, { kind: 'open', partition, segment: id, base, epoch, producers })
 }
 
-/** `rest`: the store has yet to fetch the first of them; those before are done with, as it gives each answer once. */
+/**
+ * The result of `takeBatches`. With `rest`, the store must first load the batch to compare `rest[0]` with. The batches
+ * before it are done, and must not be compared again because the store gives each result only once.
+ */
 type Taken = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonly Batch[] }
 
-/** R2: only what begins at the copy's end is written; what the copy holds already is compared. */
+/** R2: writes only batches that begin at the replica's end, and compares those that the replica already has. */
 export function takeBatches(
   turn: Turn,
   local: LocalSegment,
@@ -265,7 +285,7 @@ export function takeBatch(turn: Turn, local: LocalSegment, batch: Batch, kind: '
   noteProducer(chain, local, batch)
   local.end = batch.end
   const number = write(turn, { kind: 'batch', segment: local.id, batch })
-  // Nothing waits for a cache copy, and it acknowledges nothing.
+  // A cache copy acknowledges nothing, so nothing waits for its writes.
   if (local.isCache) return
   chain.pending.push({ write: number, kind, segment: local.id, end: batch.end })
   if (!local.isClosed && local.writer !== chain.self.nodeId) chain.behind.add(local.id)
@@ -278,7 +298,10 @@ function holds(turn: Turn, local: LocalSegment, batch: Batch): boolean | typeof 
   return batch.end <= local.end && held?.base === batch.base && held.end === batch.end && held.crc === batch.crc
 }
 
-/** Several messages may be taken up in one step, and what the first one brought is not in the store yet. */
+/**
+ * Finds a batch that was written earlier in this step, and so is not in the store yet. One step can process several
+ * messages.
+ */
 function writtenNow({ effects }: Turn, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
   for (const effect of effects) {
     if (effect.do !== 'write' || effect.record.kind !== 'batch' || effect.record.segment !== id) continue
@@ -301,7 +324,7 @@ export const sequenced = (batch: Omit<Batch, 'payload' | 'crc' | 'bytes' | 'maxT
   lastOffsetDelta: batch.end - batch.base - 1,
 })
 
-// ── what is known to be committed
+// ── the commit offset
 
 export function onCommits(turn: Turn, from: Peer, { commits }: MessageOf<'commits'>): void {
   for (const { segment, epoch, commit } of commits) {
@@ -317,7 +340,7 @@ export function learnCommit(turn: Turn, local: LocalSegment, commit: Offset): vo
   tellReadable(turn, local, before)
 }
 
-/** Without telling readers. */
+/** Raises the replica's commit offset without notifying consumers. */
 export function noteCommit(chain: Chain, local: LocalSegment, commit: Offset): void {
   if (commit > local.commit) {
     local.commit = commit
@@ -327,7 +350,7 @@ export function noteCommit(chain: Chain, local: LocalSegment, commit: Offset): v
   if (local.commit >= local.end) chain.behind.delete(local.id)
 }
 
-/** R5: nobody reads what is not known to be committed, nor what is not here. */
+/** R5: a replica serves only records that it has and knows to be committed. */
 export function readableEnd(local: LocalSegment): Offset {
   if (local.standing !== 'clean') return local.base
   return Math.min(local.end, local.commit) as Offset
@@ -338,7 +361,10 @@ function tellReadable(turn: Turn, local: LocalSegment, before: Offset): void {
   if (highWatermark > before) turn.effects.push({ do: 'readable', partition: local.partition, highWatermark })
 }
 
-/** Asks the writer, by acknowledging once more, when it is long silent about what this node holds. */
+/**
+ * Repeats the acknowledgement of each replica that has records above its known commit offset. That prompts the writer
+ * to send the commit offset.
+ */
 export function remindWriters(turn: Turn): void {
   const { chain } = turn
   for (const id of chain.behind) {
@@ -351,7 +377,7 @@ export function remindWriters(turn: Turn): void {
 
 // ── the recoverer
 
-/** R3: behind everything that was accepted before, in the same journal; nothing of a lower epoch is accepted after. */
+/** R3: the fence is journaled after all appends that were accepted before it. No lower epoch is accepted afterwards. */
 export function onFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): void {
   const { chain } = turn
   const { segment, epoch } = message
@@ -380,7 +406,10 @@ export function onFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): vo
   if (local.durableFence === epoch) sendFenceReply(turn, local, from.nodeId, epoch, local.syncedEnd)
 }
 
-/** The cluster went on from a state in which the segment was still open. A sealed copy takes nothing, so it needs no fence. */
+/**
+ * Whether the replica is sealed although the segment is open in the metadata, because the cluster continued from an
+ * older state. A sealed replica accepts no appends, so it needs no fence.
+ */
 export function isSealedInEarlierLife(chain: Chain, { sealedEnd, partition, id }: LocalSegment): boolean {
   if (sealedEnd === null) return false
   const { record } = stateOf(chain, partition)
@@ -388,7 +417,7 @@ export function isSealedInEarlierLife(chain: Chain, { sealedEnd, partition, id }
   return record !== null && open?.id === id && mayLackCommitted(record, open)
 }
 
-/** Whether a fence that is there already is durable, or will be answered to `to` when it is. */
+/** Whether the current fence is durable, or a reply to `to` is already pending for when it is. */
 function isAnswered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalSegment, to: NodeId): boolean {
   if (durableFence >= fenceEpoch) return true
   return pending.some(
@@ -404,14 +433,14 @@ function openForFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): Loca
   return absence.kind === 'new' ? openLocal(turn, partition, segment, segmentBase, 0, null) : null
 }
 
-/** `to`: who is told when it is durable; null: nobody. */
+/** Journals a fence at `epoch`. `to` gets a reply once it is durable; null means no reply. */
 export function raiseFence(turn: Turn, local: LocalSegment, epoch: number, to: NodeId | null): void {
   local.fenceEpoch = epoch
   const number = write(turn, { kind: 'fence', segment: local.id, epoch })
   turn.chain.pending.push({ write: number, kind: 'fence', segment: local.id, to, epoch, end: local.end })
 }
 
-/** R4: only the newest recoverer may add to a fenced copy. */
+/** R4: only the newest recoverer may append to a fenced replica. */
 export function onRecoveryAppend(turn: Turn, from: Peer, message: MessageOf<'recoveryAppend'>): void {
   const { chain } = turn
   const { segment, segmentBase, epoch, batches, producers } = message
@@ -446,7 +475,10 @@ export function onRecoveryAppend(turn: Turn, from: Peer, message: MessageOf<'rec
   else if (typeof taken === 'object') postpone(turn, from, { ...message, batches: taken.rest })
 }
 
-/** A spare has nothing of the segment and is no replica of it; it gets all of it. */
+/**
+ * Creates a replica for a recovery append. A spare is not yet a replica of the segment, so it must receive all of it
+ * from the base.
+ */
 function openForRecovery(turn: Turn, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
   const absence = absenceOf(turn.chain, partition, segment, epoch)
@@ -459,12 +491,15 @@ function openForRecovery(turn: Turn, from: Peer, message: MessageOf<'recoveryApp
   return openLocal(turn, partition, segment, segmentBase, 0, producers)
 }
 
-// ── when it is durable
+// ── durable writes
 
-/** The journal has everything up to `write`: what waited for that is answered. Gives back what others than a replica wait for. */
+/**
+ * Called when the journal is durable up to `write`. Sends the acknowledgements and fence replies that waited for that.
+ * Returns the completed writes, for the caller to handle seals, drops and repairs.
+ */
 export function onDurable(turn: Turn, write: number): readonly PendingWrite[] {
   const { chain } = turn
-  // A completion that goes back, or that is of another life, says nothing new.
+  // Ignore a completion that is older than the last one, or that belongs to an earlier incarnation.
   const isNews = write > chain.durableWrite && write < chain.nextWrite
   if (!isNews) return none
   chain.durableWrite = write
@@ -482,7 +517,7 @@ export function onDurable(turn: Turn, write: number): readonly PendingWrite[] {
   for (const each of done) {
     const local = chain.segments.get(each.segment)
     if (local === undefined || each.write < local.openedBy) continue
-    // Acks are cumulative: the last of several is enough.
+    // Acks are cumulative, so only the last one is sent.
     if (each.kind === 'append') {
       const isKnown = each.end <= local.earlyEnd && local.writer !== chain.self.nodeId
       if (each.end === local.syncedEnd && !isKnown) sendAck(turn, local)
@@ -494,7 +529,7 @@ export function onDurable(turn: Turn, write: number): readonly PendingWrite[] {
 
 const none: readonly PendingWrite[] = []
 
-/** Mostly that is all that is pending. */
+/** Removes and returns the pending writes up to `write`. Usually that is all of them. */
 function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
   const { pending } = chain
   const last = pending.at(-1)
@@ -509,8 +544,8 @@ function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
 }
 
 /**
- * A batch has been written, or even synced, before writes that came earlier. Of the former, which flush: relaxed acknowledges, the copy
- * says after an unclean stop what it lacks (R8): it is dirty.
+ * Acknowledges batches that were written, or even synced, ahead of earlier writes. With `flush: relaxed` a batch is
+ * acknowledged before its sync. After an unclean shutdown such a replica therefore reports itself as dirty (R8).
  */
 export function onWrittenEarly(turn: Turn, segment: SegmentId, end: Offset, isSynced: boolean): void {
   const local = turn.chain.segments.get(segment)

@@ -1,10 +1,11 @@
 /**
- * A node that starts again goes on in the open segments of which it has the only copy: the record gives them to its new boot as it
- * registers (`cluster/chain-changes.ts`). All that such a copy holds is committed, as what is durable on one of one copies is; and
- * nobody else can have acknowledged, read or kept anything of the segment that is not there.
+ * After a restart, a node resumes the open segments of which it has the only replica. The metadata assigns them to the
+ * new incarnation when it registers (`cluster/chain-changes.ts`). Everything in such a replica is committed, because
+ * the replica alone is the quorum. No client or other node can have seen any part of the segment that the replica
+ * lacks.
  *
- * Where the disk may have lost something (flush: relaxed), or is damaged, readers must learn of it. Then this node recovers the
- * segment, like one that another wrote, and goes on in the next, under a new leader epoch.
+ * If the disk may have lost records (`flush: relaxed`) or is damaged, consumers must be able to detect that. The node
+ * then recovers the segment as if another node had written it, and continues in the next one under a new leader epoch.
  */
 import type { SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
@@ -28,11 +29,17 @@ import {
 import type { Chain, LocalSegment, PartitionState, Turn } from './state.ts'
 import { later } from './store.ts'
 
-/** Nobody can fence the writer of the only copy, and the topic would rather lose that than wait. */
+/**
+ * Whether the writer may act only while it has a lease. No other node can fence the writer of a sole replica, and with
+ * `uncleanSeal` the topic prefers losing that replica to waiting for it.
+ */
 export const isLeaseBound = ({ config }: Partition, segment: Segment): boolean =>
   segment.replicas.length === 1 && config.uncleanSeal && !isStored(segment)
 
-/** Nothing is here of a segment that was opened for an earlier boot: with flush: relaxed it may have been acknowledged. */
+/**
+ * Whether a segment that was opened for an earlier incarnation is missing on disk. With `flush: relaxed`, its records
+ * may have been acknowledged and lost.
+ */
 export function isPerhapsLost(
   { mayHaveLost, segments, self }: Chain,
   { config }: Partition,
@@ -42,26 +49,30 @@ export function isPerhapsLost(
   return replicas.some(each => each.nodeId === self.nodeId && each.incarnation !== self.incarnation)
 }
 
-/** Does nothing where the record does not give this boot the only copy, or it is written already. */
+/**
+ * Resumes writing the open segment. Does nothing unless the metadata assigns its only replica to this incarnation and
+ * no writer runs yet.
+ */
 export function resumeWriting(turn: Turn, state: PartitionState, record: Partition): void {
   const { chain } = turn
   const { self } = chain
   const open = unsealed(record)
   const isMine = open?.writer === self.nodeId && open.writerIncarnation === self.incarnation
   if (open === null || !isMine || open.replicas.length > 1 || chain.writers.has(open.id)) return
-  // The controller has it recovered.
+  // These segments cannot be resumed; the controller orders their recovery.
   if (isOfEarlierLife(record, open) || writesToCache(open) || isStored(open)) return
   const local = chain.segments.get(open.id)
-  // Somebody recovers it: so the record will say, if it does not yet.
+  // A recovery is in progress, even if the metadata does not show it yet.
   if (open.state !== 'open' || (local !== undefined && local.fenceEpoch > open.writeEpoch)) return
-  // Sealed here and open in the record: this disk is a newer backup than the metadata, and a new life is about to begin.
+  // Sealed on disk but open in the metadata: this disk comes from a newer backup than the metadata, and a new cluster
+  // generation is about to begin.
   if (local?.sealedEnd != null) return
   if (local?.standing !== 'clean') {
     recoverFirst(turn, state, open)
     return
   }
   const producers = producersHeld(turn, record, open, local)
-  // Taken up again when the store has them.
+  // With `later`, `resumeLoaded` tries again once the store has loaded the producer state.
   if (producers !== later) goOn(turn, state, record, open, local, producers)
 }
 
@@ -91,7 +102,10 @@ function goOn(
   startWriting(turn, writer)
 }
 
-/** At the copy's end. Null: it is empty, and others know. What nobody knows any more cannot be held against a producer. */
+/**
+ * Returns the producer state at the replica's end. Null means that the replica is empty and other nodes must be asked.
+ * State that is lost counts as empty, so that no producer is refused because of it.
+ */
 function producersHeld(
   turn: Turn,
   record: Partition,
@@ -102,14 +116,18 @@ function producersHeld(
   return atStart?.producers ?? turn.store.producersAtEnd(id, end, turn.chain.wallMs) ?? []
 }
 
-/** The producers' state where `segment` begins; null: ask those who have what is before it. */
+/**
+ * Returns the producer state at the base of `segment`. Null means that it must be requested from the nodes that have
+ * the previous segment.
+ */
 export function producersBefore(turn: Turn, record: Partition, segment: Segment): readonly ProducerState[] | null {
   const before = predecessor(record, segment.id)
   if (before === undefined || isGivenUp(before)) return []
   const local = turn.chain.segments.get(before.id)
   const known = local === undefined ? null : producersAtEnd(turn, local)
   if (known !== null && known !== later) return known
-  // Retention takes what it knew of producers with it, and so does the loss of every copy; only an archive may know them then.
+  // The producer state is lost if retention deleted the previous segment. If no replica is left, only tiered storage
+  // can still have it.
   return before.state === 'deleting' || (isReleased(before) && turn.store.producersInArchive === undefined) ? [] : null
 }
 
@@ -120,7 +138,10 @@ function recoverFirst(turn: Turn, { id: partition }: PartitionState, { id: segme
   onRecover(turn, { type: 'recover', partition, segment, next, spares: [] })
 }
 
-/** A recovery that was refused because it came too late to be told from one that was applied is begun anew. */
+/**
+ * Restarts recoveries that ended without a result. A proposal can be refused merely because it came too late for the
+ * metadata to know whether it was already applied.
+ */
 export function watchUnresumed(turn: Turn): void {
   const { recoveries, unresumed } = turn.chain
   for (const [segment, partition] of unresumed) {
@@ -130,7 +151,7 @@ export function watchUnresumed(turn: Turn): void {
   }
 }
 
-/** The store has what it takes to go on in a segment. */
+/** Retries resuming a segment once the store has loaded its producer state. */
 export function resumeLoaded(turn: Turn, segment: SegmentId): void {
   const local = turn.chain.segments.get(segment)
   if (local?.atStart != null) resumeAgain(turn, local.partition)

@@ -1,13 +1,13 @@
 /**
- * How a writer ends its segment and the next one begins, while it lives: a roll. A planned one waits until what is in flight is
- * committed; one without a lost replica does not wait. What is not committed then goes into the next segment, with the same
- * offsets, if this node writes that one too.
+ * A roll: a live writer seals its segment, and the next one opens. A planned roll waits until the batches in flight are
+ * committed; a roll that drops a lost replica does not wait. If this node also writes the next segment, uncommitted
+ * batches are carried over to it with the same offsets.
  *
  *     writing ──placement──► draining ──committed──► frozen ──record──► the next segment's writer
  *                 └─(replica lost)────────────────────┘ └─refused──► placing ──placement──► frozen
  *
- * Once frozen a writer never goes back: what was proposed may be applied at any time, even after a refusal was heard, when its
- * request was sent twice. Only the record tells how it ended.
+ * A frozen writer never unfreezes. Its proposal may be applied at any time, even after a refusal if the request was
+ * sent twice. Only the metadata shows the outcome.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -61,7 +61,10 @@ import {
 
 // ── ending a segment
 
-/** Where the next segment goes; null: there are not enough live nodes for one. */
+/**
+ * Starts or continues a roll with the placement of the next segment. `next` is null if there are not enough live nodes
+ * for one.
+ */
 export function onPlacement(
   turn: Turn,
   writer: Writer,
@@ -77,7 +80,7 @@ export function onPlacement(
   writer.place = null
   if (writer.phase === 'placing') writer.roll = { ...(writer.roll as Roll), next }
   else {
-    // Who orders it again does not have it wait again.
+    // A repeated order does not restart the drain's timers.
     const { startedMs, advancedMs } = (writer.phase === 'draining' && writer.roll) || {
       startedMs: turn.chain.pacedMs,
       advancedMs: turn.chain.pacedMs,
@@ -88,7 +91,10 @@ export function onPlacement(
   resumeRoll(turn, writer)
 }
 
-/** What is not appended yet is refused; so is what cannot be committed by the replicas that are left. */
+/**
+ * Handles a lack of nodes for the next segment. Refuses the buffered acks=all batches, and also the appended ones if
+ * the remaining replicas cannot commit them.
+ */
 function refuseForShortness(turn: Turn, writer: Writer): void {
   for (const produce of writer.buffer.splice(0)) {
     if (produce.acks === 'all') {
@@ -116,8 +122,8 @@ function refuseEntry(
 }
 
 /**
- * Goes on with a roll as soon as it can. A planned one freezes when everything is committed, or when it has waited long enough for
- * that; one that is frozen already has its end, and needs a placement.
+ * Advances a roll as soon as possible. A planned roll freezes when everything is committed or it has waited long
+ * enough. A roll that is already frozen keeps its end, and only needed a new placement.
  */
 export function resumeRoll(turn: Turn, writer: Writer): void {
   const { roll } = writer
@@ -128,17 +134,21 @@ export function resumeRoll(turn: Turn, writer: Writer): void {
 }
 
 /**
- * What is not committed is written again, to the next segment. Where disks are slow that could be nearly all of it: the next one would be as
- * full, end as soon, and disks would do little else. So at least half is committed first, and nothing is written more than twice on average.
- * A full segment waits for all of it, or it would end short of its limit. But where nothing gets on at all a replica is lost, and the next segment does without it.
+ * Whether the roll may freeze now. Uncommitted batches are written again to the next segment. On slow disks that could
+ * be nearly the whole segment, so the next one would fill just as fast, and the disks would do little but rewrite. At
+ * least half is therefore committed first, so that a batch is written at most twice on average.
+ *
+ * A full segment waits for all commits, or it would end short of its limit. If commits stop advancing altogether, a
+ * replica is lost, and the next segment goes on without it.
  */
 function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, startedMs, advancedMs }: Roll): boolean {
   if (reason === 'replica lost' || isUrgent) return true
   if (writer.commit === writer.next) return !(writer.isFull && isCompleting(chain, writer))
-  // Another stored segment would wait for the same object store, and put these batches a second time.
+  // Keep waiting: the next diskless segment would wait for the same object store, and upload these batches a second
+  // time.
   if (writer.storedEnd !== null && stateOf(chain, writer.partition).record?.config.flush === 'store') return false
   const { drainMs, replicaTimeoutMs, resendMs } = chain.settings
-  // Where this node's disk is full nothing more comes there, and others have room.
+  // Wait less if this node's disk is full: its replica cannot advance, and other nodes have free space.
   const hasAll = writer.isCache || ownCopy(chain, writer).durableEnd >= writer.next
   const stillMsMax = chain.full.includes(chain.self.nodeId) && !hasAll ? resendMs : replicaTimeoutMs
   const isCarriedOver = next?.writer === chain.self.nodeId && !writer.isFull
@@ -149,9 +159,11 @@ function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, start
 function sealAndOpen(turn: Turn, writer: Writer, roll: Roll, next: Placement, end: Offset): void {
   const { partition, segment, epoch } = writer
   const { reason } = roll
-  // flush: relaxed. What the record says of an only copy must outlive a crash: nobody else could give what it lacks.
+  // With `flush: relaxed`, a sole replica must be synced up to `end` before the seal. After a crash, no other node
+  // could supply what it lost.
   if (isAlone(writer) && !writer.isCache && ownCopy(turn.chain, writer).syncedEnd < end) return
-  // Not frozen yet, it goes on and may end further behind.
+  // The store cannot end the segment here. The writer is not frozen yet, so it continues and can seal at a later
+  // offset.
   if (!turn.store.mayEnd(segment, end)) return
   const facts = factsOf(turn, writer, end)
   if (facts === null) return
@@ -166,7 +178,9 @@ function sealAndOpen(turn: Turn, writer: Writer, roll: Roll, next: Placement, en
 
 const isComplete = ({ state, durableEnd }: Progress, end: Offset) => state !== 'unfit' && durableEnd >= end
 
-/** Null: not yet. */
+/**
+ * Returns the size, maximum timestamp and checksum of the segment up to `end`, or null if they are not available yet.
+ */
 function factsOf(turn: Turn, writer: Writer, end: Offset): SegmentFacts | null {
   if (end === writer.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
   const facts = turn.store.summary(writer.segment, end)
@@ -178,31 +192,31 @@ function factsOf(turn: Turn, writer: Writer, end: Offset): SegmentFacts | null {
 export function onSealOutcome({ chain }: Turn, writer: Writer, outcome: ProposalOutcome): void {
   const { roll } = writer
   if (writer.phase !== 'frozen' || roll === null || roll.proposal === null) return
-  // Done: the record will show it. Unknown: asked again in time.
+  // If done, the metadata will show the seal. If unknown, the proposal is retried after a timeout.
   if (outcome.kind !== 'refused') return
-  // Somebody recovers the segment, as the record will show; or the placement is stale, and another one may do. That is asked for
-  // in time: at once would be a loop where no placement helps.
+  // Refused: either a recovery has begun, which the metadata will show, or the placement is stale and another may work.
+  // Request a new one after a delay, because an immediate request would spin if no placement helps.
   writer.phase = 'placing'
   writer.roll = { ...roll, next: null, proposal: null }
   writer.place = { reason: roll.reason, avoid: [], askedMs: chain.pacedMs }
 }
 
-// ── the record tells how it ended
+// ── the outcome in the metadata
 
-/** What goes from one segment of this writer to its next. */
+/** The state that a writer carries over from one of its segments to the next. */
 export interface Carried {
-  /** Appended, and not in the sealed segment. */
+  /** Batches that were appended after the sealed segment's end. */
   readonly batches: readonly Batch[]
   readonly entries: readonly Entry[]
   readonly buffer: Writer['buffer']
-  /** Known where the sealed segment was empty; else its own copy tells. */
+  /** The producer state, if the sealed segment was empty. Otherwise null, and it is read from the sealed replica. */
   readonly producers: readonly ProducerState[] | null
 }
 
 /**
- * The segment is not this writer's to write any more. What it held is carried over only if the record shows that its own seal
- * made the next segment: it follows at the very end that was proposed, under the same leader epoch. Else everything is
- * answered: what was appended may be in the log.
+ * Ends a writer whose segment is no longer open. Its pending batches are carried over only if the metadata shows that
+ * its own seal opened the next segment: at exactly the proposed end, under the same leader epoch. Otherwise all pending
+ * produces fail, and the appended ones may be in the log.
  */
 export function endWriting(turn: Turn, writer: Writer, record: Partition): Carried | null {
   const { chain } = turn
@@ -243,7 +257,10 @@ function carry(turn: Turn, writer: Writer): Carried | null {
   return { batches, entries, buffer: writer.buffer, producers }
 }
 
-/** Fenced, recovered by another, or the partition is gone. */
+/**
+ * Stops a writer and fails its pending produces, because it was fenced, its segment is being recovered, or the
+ * partition was deleted.
+ */
 export function stopWriting(turn: Turn, writer: Writer): void {
   if (writer.phase === 'stopped') return
   writer.phase = 'stopped'
@@ -258,20 +275,26 @@ export function stopWriting(turn: Turn, writer: Writer): void {
   writer.roll = null
 }
 
-/** What was appended may be in the log, what was only held is not. */
+/** Fails pending produces. Appended batches may be in the log; buffered ones certainly are not. */
 export function refuseWaiting(turn: Turn, { entries, buffer }: Pick<Carried, 'entries' | 'buffer'>): void {
   for (const entry of entries) refuseEntry(turn, entry, 'NOT_LEADER_OR_FOLLOWER')
   for (const { token } of buffer) refuse(turn, token, 'NOT_LEADER_OR_FOLLOWER', true)
 }
 
-/** The clients look for another writer. What was appended stays: the seal may still come about, and then it is carried over. */
+/**
+ * Fails pending produces, so that clients look for another leader. Appended batches stay in the segment, because the
+ * seal may still succeed and carry them over.
+ */
 function sendAway(turn: Turn, writer: Writer): void {
   refuseWaiting(turn, writer)
   writer.buffer.length = 0
   letGo(turn.chain, writer, writer.bufferBytes)
 }
 
-/** Another epoch stands above this writer's; while its own seal is under way the record tells more than this. */
+/**
+ * Stops the writer when a higher epoch has fenced it. A writer whose own seal is in progress waits for the metadata
+ * instead, which shows the real outcome.
+ */
 export function onWriterFenced(turn: Turn, segment: SegmentId, epoch: number, fenceEpoch: number): void {
   const writer = turn.chain.writers.get(segment)
   if (writer === undefined || writer.epoch !== epoch || fenceEpoch <= epoch) return
@@ -281,8 +304,9 @@ export function onWriterFenced(turn: Turn, segment: SegmentId, epoch: number, fe
 // ── beginning a segment
 
 /**
- * The record says that this node writes `segment`. `producers`: at its base; null: others are asked for them. The caller has made
- * sure that there is no copy yet: one that a fence has made belongs to a recovery.
+ * Starts writing `segment`, which the metadata assigns to this node. `producers` is the producer state at its base, or
+ * null if it must be requested from other nodes. The caller has checked that no local replica exists yet; one that a
+ * fence created belongs to a recovery.
  */
 export function beginWriting(
   turn: Turn,
@@ -304,7 +328,10 @@ export function beginWriting(
   if (isCut && writer.place === null) askPlace(turn, writer, 'replica lost')
 }
 
-/** A new life lacks what producers have sent to the one before: they go on with a gap, as after any loss. */
+/**
+ * Returns the producer state for the segment's base. A new cluster generation may lack batches that producers sent to
+ * the previous one, so they may continue with a sequence gap, as after any data loss.
+ */
 function atBase(
   { chain }: Turn,
   { partition, before, leaderEpoch, base }: Writer,
@@ -315,7 +342,7 @@ function atBase(
   return producers.map(state => withLoss(state, base))
 }
 
-/** `held`: what every replica has of the segment already, committed. */
+/** Creates the writer's state. `held` is the committed prefix of the segment that every replica already has. */
 export function addWriter(
   chain: Chain,
   partition: PartitionId,
@@ -386,7 +413,7 @@ function progressOf(
   }
 }
 
-/** What was appended behind the seal goes on with the offsets that it has; its sequences were judged then. */
+/** Appends the carried batches with their existing offsets. Their sequence numbers were already validated. */
 function takeOver(turn: Turn, writer: Writer, { batches, entries, buffer }: Carried): void {
   const local = ownCopy(turn.chain, writer)
   for (const [i, batch] of batches.entries()) {
@@ -402,13 +429,14 @@ function takeOver(turn: Turn, writer: Writer, { batches, entries, buffer }: Carr
   }
 }
 
-/** The producers' state is known: sequences can be judged. */
+/** Starts accepting batches, now that the producer state is known and sequence numbers can be validated. */
 export function startWriting(turn: Turn, writer: Writer): void {
   if (writer.phase !== 'starting') return
   writer.phase = 'writing'
   endAsking(turn, writer)
   takeUp(turn, writer)
-  // One of the replicas compacts the partition, and needs the producers for that even if no batch comes.
+  // If the writer has only a cache copy, send the producer state now. A replica compacts the partition, and needs that
+  // state even if no batch arrives.
   const record = segmentRecord(turn.chain, writer.partition, writer.segment)
   if (record === undefined || !writesToCache(record) || writer.next > writer.base) return
   for (const progress of writer.replicas) if (progress.state === 'live') probe(turn, writer, progress)
@@ -418,16 +446,21 @@ function endAsking({ chain }: Turn, { before, segment }: Writer): void {
   if (before !== null && chain.asking.get(before) === segment) chain.asking.delete(before)
 }
 
-/** Nothing is appended before the sequences of producers can be judged. */
+/**
+ * Requests the producer state at the end of the previous segment. Nothing is appended until sequence numbers can be
+ * validated.
+ */
 export function askProducers(turn: Turn, writer: Writer): void {
   const { chain } = turn
   const known = writer.before === null ? undefined : segmentRecord(chain, writer.partition, writer.before)
-  // Its end may have been given up since, and the producers' state there with it.
+  // A forced recovery may have shortened the previous segment since, which loses the producer state at this segment's
+  // base.
   const before = known?.sealReason === 'forced recovery' && known.end !== writer.base ? undefined : known
   writer.askedMs = chain.pacedMs
   if (before !== undefined) chain.asking.set(before.id, writer.segment)
   if (before === undefined || needsNoReplica(before)) {
-    // Retention may have taken it meanwhile, or an operator given it up, with what it knew of producers.
+    // Retention may have deleted the previous segment meanwhile, or an operator may have given it up. Its producer
+    // state is then lost.
     const isGone = before === undefined || isGivenUp(before)
     const producers = isGone ? [] : turn.store.producersInArchive?.(writer.partition, before.id)
     if (producers === later) return
@@ -435,13 +468,13 @@ export function askProducers(turn: Turn, writer: Writer): void {
     startWriting(turn, writer)
     return
   }
-  // This node, too: it may have to fetch what it knows.
+  // This may include this node itself, which may have to load the state from disk.
   for (const nodeId of before.complete ?? []) {
     send(turn, nodeId, 'control', { type: 'producers', segment: before.id })
   }
 }
 
-/** The archive has said what it knows of them. */
+/** Resumes a starting writer once the producer state has been loaded from tiered storage. */
 export function producersLoaded(turn: Turn, segment: SegmentId): void {
   const { asking, writers } = turn.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
@@ -453,14 +486,15 @@ export function onProducersReply(turn: Turn, { segment, end, producers }: Messag
   const { asking, writers } = turn.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
   if (writer?.phase !== 'starting' || writer.before !== segment || end !== writer.base) return
-  // The other replicas may not know them either. What is rebuilt meanwhile is taken with a reply to the next round of questions.
+  // The other replicas may lack the state too, so rebuild it from the batches. A rebuild that finishes later is picked
+  // up with the reply to the next retry.
   const known = producers ?? turn.store.producersRebuilt?.(writer.partition, segment) ?? null
   if (known === null || known === later) return
   learnProducers(turn, ownCopy(turn.chain, writer), atBase(turn, writer, known))
   startWriting(turn, writer)
 }
 
-// ── time
+// ── timeouts
 
 export function watchRoll(turn: Turn, writer: Writer): void {
   const { chain } = turn

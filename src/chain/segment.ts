@@ -1,15 +1,15 @@
 /**
- * The records of the segment chain, as the metadata keeps them (Raft), and what follows from them by arithmetic alone. A
- * partition is a chain of segments, the oldest first; only the last may be unsealed.
+ * The metadata records of a segment chain, which Raft replicates, and pure functions on them. A partition is a chain of
+ * segments, oldest first. Only the last may be unsealed.
  *
  *     open ──(writer: SealAndOpen)──────────────────────────────► sealed ──► deleting ──► gone
  *       └──(recoverer: BeginRecovery)──► sealing ──(CompleteRecovery)──┘
  *
- * Segments never change once sealed, except for where their copies are.
+ * A sealed segment never changes, except for the locations of its replicas.
  */
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 
-/** A copy of a segment: on which disk of which node, and as which incarnation that node was seen when it was recorded. */
+/** A replica of a segment: its node, its disk, and the node's incarnation when the replica was recorded. */
 export interface Replica {
   readonly nodeId: NodeId
   readonly diskId: DiskId
@@ -26,12 +26,15 @@ export interface ArchivedRange {
   readonly etag: string
 }
 
-/** Between two lives of a cluster (`cluster/lives.ts`), also where both begin within the same seconds; within a life each change takes one. */
+/**
+ * Minimum jump of the leader epoch between two cluster generations (`cluster/lives.ts`), even if both begin within
+ * seconds. Within a generation, each leader change adds one.
+ */
 export const leaderEpochsOfLife = 1000
 
 export type SegmentState = 'open' | 'sealing' | 'sealed' | 'deleting'
 
-/** Why a segment was sealed; for people. */
+/** Why a segment was sealed, for display to operators. */
 export type SealReason =
   | 'none'
   | 'size'
@@ -39,82 +42,97 @@ export type SealReason =
   | 'rotation'
   | 'replica lost'
   | 'replica joined'
-  /** The topic wants fewer copies, or other acknowledgements. */
+  /** The topic now wants fewer replicas, or a different acknowledgement mode. */
   | 'replicas wanted'
-  /** The partition's copies are to be on other nodes. */
+  /** The partition was reassigned to other nodes. */
   | 'reassignment'
   | 'recovery'
   | 'compaction'
-  /** Several small segments in the object store became this one. */
+  /** Several small segments in the object store were merged into this one. */
   | 'merge'
   /** Every replica was lost, and an operator gave the records up. */
   | 'given up'
-  /** It ends at the longest replica that was left, and may lack acknowledged records. Set when that recovery is ordered. */
+  /**
+   * The segment ends at the longest surviving replica, and may lack acknowledged records. Set when that recovery is
+   * ordered.
+   */
   | 'forced recovery'
 
 export interface Segment {
   readonly id: SegmentId
   readonly base: Offset
-  /** Null until it is sealed. */
+  /** The exclusive end offset. Null until the segment is sealed. */
   readonly end: Offset | null
   readonly state: SegmentState
   readonly writer: NodeId
-  /** The writer's boot: after a restart the same node is another writer. */
+  /** The writer's incarnation. After a restart, the same node counts as a different writer. */
   readonly writerIncarnation: number
-  /** Carried by every normal append; higher than every epoch of the partition before it. */
+  /** The epoch that every normal append carries. It is higher than all earlier epochs of the partition. */
   readonly writeEpoch: number
-  /** Of the latest recovery that began; null when none did. */
+  /** The epoch of the latest recovery that began, or null if none did. */
   readonly recoveryEpoch: number | null
   readonly leaderEpoch: LeaderEpoch
   readonly replicas: readonly Replica[]
   /** Nodes (among `replicas`) known to hold all of [base, end) durably; null until it is sealed. */
   readonly complete: readonly NodeId[] | null
-  /** Durable copies that make a record committed. */
+  /** Number of replicas that must have a record durably for it to be committed. */
   readonly ackQuorum: number
-  /** Of a sealed segment; 0, -1 and 0 before. */
+  /** `bytes`, `maxTimestamp` and `checksum` are set at the seal. Until then they are 0, -1 and 0. */
   readonly bytes: number
   readonly maxTimestamp: number
-  /** 0 of a sealed segment: not known, as release 0.1.0 did not tell it. Then only its complete copies vouch for it. */
+  /**
+   * For a sealed segment, 0 means unknown, because release 0.1.0 did not record it. Its complete replicas are then
+   * trusted without verification.
+   */
   readonly checksum: number
   readonly archive: readonly ArchivedRange[]
   readonly createdAtMs: number
   readonly sealReason: SealReason
   /**
-   * Only of a stored segment (`tidelog.flush=store`): the journal in the object store that commits its records. Its one replica is then the
-   * writer's cache copy, which counts for nothing but reads.
+   * Only for a diskless segment (`tidelog.flush=store`): the id of the journal in the object store that commits its
+   * records. Its single entry in `replicas` is then the writer's cache copy, which only serves reads.
    */
   readonly journal?: number
-  /** Only of a segment that was rewritten in or out of the object store: the id that the newest of its parts had when it was written. */
+  /**
+   * Only for a segment that was rewritten within or out of the object store: the original id of the newest segment that
+   * went into it.
+   */
   readonly originId?: SegmentId
-  /** Only of a segment that compaction wrote to the object store: below this offset it has been cleaned. */
+  /** Only for a segment that compaction wrote to the object store: the offset below which it is compacted. */
   readonly cleanedTo?: Offset
 }
 
-/** What the topic wants of each of its partitions. */
+/** A topic's replication settings, which apply to each of its partitions. */
 export interface ReplicationConfig {
-  /** Copies of each segment: Kafka's replication factor. */
+  /** The replication factor: the number of replicas of each segment. */
   readonly replicas: number
   /** Kafka's min.insync.replicas. */
   readonly minInsync: number
-  /** Acknowledged after the sync; or, by an explicit choice, after the write or when the object store has it. */
+  /**
+   * When a batch is acknowledged: after the sync (`sync`), or by explicit choice after the write (`relaxed`) or once
+   * the object store has it (`store`).
+   */
   readonly flush: 'sync' | 'relaxed' | 'store'
-  /** A segment of one copy whose node is gone may be sealed at the end that Raft knows, losing what came after. */
+  /**
+   * If true, a segment whose only replica is gone may be sealed at the end that the metadata knows, losing all later
+   * records.
+   */
   readonly uncleanSeal: boolean
 }
 
 export interface Partition {
-  /** Rises with every change; commands are conditional on it. */
+  /** Incremented by every change. Commands are conditional on it. */
   readonly version: number
-  /** The newest epoch that was given out, for writing or for recovery. */
+  /** The highest epoch allocated so far, for writing or for recovery. */
   readonly nextEpoch: number
   readonly leaderEpoch: LeaderEpoch
   readonly logStartOffset: Offset
-  /** The oldest first; only the last may be open or sealing. */
+  /** The segments, oldest first. Only the last may be open or sealing. */
   readonly chain: readonly Segment[]
   readonly config: ReplicationConfig
-  /** The nodes that are to have its copies, the preferred writer first; empty where the cluster chooses. */
+  /** The nodes manually assigned as replicas, the preferred writer first. Empty if the controller chooses them. */
   readonly assignment: readonly NodeId[]
-  /** While it moves there: the nodes that had it before, to which it goes back when the move is called off. Else empty. */
+  /** During a reassignment, the previous replica nodes, which are restored if it is cancelled. Otherwise empty. */
   readonly movedFrom: readonly NodeId[]
 }
 
@@ -126,7 +144,10 @@ export interface PartitionId {
 /** A partition as the key of a map. */
 export type PartitionKey = `${string}-${number}`
 
-/** To make and hash such a text takes longer than to look it up, and a dozen maps then have one between them. At the bound all are forgotten. */
+/**
+ * Cache of partition keys. Building and hashing the string takes longer than a lookup, and a dozen maps can share one
+ * string. The cache is cleared at `madeKeysMax` entries.
+ */
 const madeKeys = new Map<TopicId, PartitionKey[]>()
 const madeKeysMax = 1 << 15
 let madeKeyCount = 0
@@ -141,44 +162,47 @@ export function partitionKey({ topicId, index }: PartitionId): PartitionKey {
   return keys[index]
 }
 
-/** Where the next segment goes. A writer that is not among the replicas keeps a cache copy. */
+/** The writer and replicas of the next segment. A writer that is not among the replicas keeps a cache copy. */
 export interface Placement {
   readonly writer: NodeId
-  /** The writer's boot that was meant: a node that has restarted since must not take over blindly. */
+  /** The intended incarnation of the writer. A node that has restarted since must not take over on this placement. */
   readonly writerIncarnation: number
   readonly replicas: readonly Replica[]
   readonly ackQuorum: number
 }
 
-/** Copies that must have synced before a record counts as committed, for a segment of `replicas` copies. */
+/**
+ * Returns how many replicas must have synced a record for it to be committed, in a segment with `replicas` replicas.
+ */
 export function ackQuorumOf(replicas: number, minInsync: number): number {
   return Math.max(minInsync, Math.floor(replicas / 2) + 1)
 }
 
 /**
- * Clean answers to a fence that a recovery needs: one more than the replicas that a committed record may have missed, so that
- * at least one of them holds every committed record.
+ * Returns how many clean fence replies a recovery needs. It is one more than the number of replicas that a committed
+ * record may have missed, so at least one of them has every committed record.
  */
 export function fenceQuorumOf(segment: Pick<Segment, 'replicas' | 'ackQuorum'>): number {
   return segment.replicas.length - segment.ackQuorum + 1
 }
 
-/** The last segment while it is open or sealing: the one that appends and recoveries are about. */
+/** Returns the last segment if it is open or sealing, otherwise null. Appends and recoveries apply to this segment. */
 export function unsealed(partition: Pick<Partition, 'chain'>): Segment | null {
   const last = partition.chain.at(-1)
   return last !== undefined && last.end === null ? last : null
 }
 
 /**
- * The cluster went on from an older state while it was open (`cluster/lives.ts`). Clients tell the records of two lives apart by the leader
- * epoch, and a segment has one: it takes no more, and is recovered.
+ * Whether the segment was open when the cluster continued from an older state (`cluster/lives.ts`). Clients distinguish
+ * the records of two generations by leader epoch, and a segment has only one. So it accepts no more batches and is
+ * recovered.
  */
 export const isOfEarlierLife = (partition: Partition, segment: Segment): boolean =>
   segment.leaderEpoch < partition.leaderEpoch
 
 /**
- * The segment ends, or will end, where a cluster went on from backups or from the replicas that were left. A replica that took no part
- * in that may know of more, and is not proof of a bug then.
+ * Whether the segment ends, or will end, where the cluster continued from backups or from the surviving replicas. A
+ * replica that took no part in that may know of more committed records, which then does not indicate a bug.
  */
 export function mayLackCommitted(partition: Partition, segment: Segment): boolean {
   if (segment.sealReason === 'forced recovery' || isGivenUp(segment)) return true
@@ -186,46 +210,55 @@ export function mayLackCommitted(partition: Partition, segment: Segment): boolea
   return (partition.chain[at + 1] ?? partition).leaderEpoch - segment.leaderEpoch >= leaderEpochsOfLife
 }
 
-/** The segment before this one; undefined for the first that is left. */
+/** Returns the segment before `id`, or undefined for the oldest retained one. */
 export function predecessor({ chain }: Pick<Partition, 'chain'>, id: SegmentId): Segment | undefined {
   const at = chain.findIndex(segment => segment.id === id)
   return at > 0 ? chain[at - 1] : undefined
 }
 
-/** Behind what the archive has: its ranges follow each other from the base on. */
+/** Returns the end offset of the segment's uploaded part. Uploaded ranges are consecutive from the base. */
 export const archivedEnd = ({ archive, base }: Pick<Segment, 'archive' | 'base'>): Offset => archive.at(-1)?.end ?? base
 
-/** Of batches, as they lie there. */
+/** Returns the size of the segment's uploaded batches, as stored in the object store. */
 export const archivedBytes = ({ archive }: Pick<Segment, 'archive'>): number =>
   archive.reduce((sum, { length }) => sum + length, 0)
 
-/** Whether the archive has all of it. */
+/** Whether the whole segment is uploaded to tiered storage. */
 export const isArchived = (segment: Pick<Segment, 'archive' | 'base' | 'end'>): boolean =>
   segment.end !== null && segment.archive.length > 0 && archivedEnd(segment) >= segment.end
 
-/** The archive has all of it, and no node has to: it was released, or its last copy was lost. */
+/** Whether the segment exists only in tiered storage, because its replicas were released or the last one was lost. */
 export const isReleased = (segment: Segment): boolean => segment.replicas.length === 0 && isArchived(segment)
 
-/** A gap in the log: its records from `archivedEnd` on are lost for good, and readers go on behind it. */
+/**
+ * Whether the segment is a gap in the log. Its records from `archivedEnd` on are permanently lost, and consumers
+ * continue after it.
+ */
 export const isGivenUp = ({ sealReason }: Pick<Segment, 'sealReason'>): boolean => sealReason === 'given up'
 
-/** No node has to keep it. */
+/** Whether no node has to keep a replica of the segment. */
 export const needsNoReplica = (segment: Segment): boolean => isReleased(segment) || isGivenUp(segment)
 
 export const isStored = ({ journal }: Pick<Segment, 'journal'>): boolean => journal !== undefined
 
-/** A stored segment whose records a takeover would have to find in its journal. */
+/** Whether this is a diskless segment whose records a takeover would have to read from its journal. */
 export const isInJournal = (segment: Segment): boolean =>
   isStored(segment) && segment.state !== 'deleting' && !isArchived(segment) && !isGivenUp(segment)
 
-/** Ids rise with the time at which records were written, and this one still does after a rewrite. */
+/**
+ * Returns an id that reflects when the segment's records were written. Segment ids rise over time, and this preserves
+ * that order across a rewrite.
+ */
 export const writtenAs = ({ id, originId }: Segment): SegmentId => originId ?? id
 
-/** What a new segment is to have. The replication factor of a stored topic still holds for the segments from before it became one. */
+/**
+ * Returns the replication settings for a new segment. A diskless topic's replication factor applies only to its
+ * segments from before it became diskless.
+ */
 export const wantedOfOpen = (config: ReplicationConfig): ReplicationConfig =>
   config.flush === 'store' ? { ...config, replicas: 1, minInsync: 1 } : config
 
-/** Whether copies can be checked against the record. */
+/** Whether the metadata has a checksum against which replicas can be verified. */
 export const hasChecksum = ({ checksum }: Pick<Segment, 'checksum'>): boolean => checksum !== 0
 
 export function isReplica(segment: Segment, node: { readonly nodeId: NodeId; readonly diskId: DiskId }): boolean {
@@ -233,19 +266,22 @@ export function isReplica(segment: Segment, node: { readonly nodeId: NodeId; rea
 }
 
 /**
- * Of an unsealed segment: its writer is not a replica. The writer's copy is then a cache copy, which serves reads and resends. It counts in
- * no quorum, answers no fence and does not outlive the process.
+ * Whether the writer of an unsealed segment is not one of its replicas. The writer then keeps a cache copy, which
+ * serves reads and resends. It counts in no quorum, responds to no fence and does not outlive the process.
  */
 export const writesToCache = ({ writer, replicas }: Pick<Placement, 'writer' | 'replicas'>): boolean =>
   !replicas.some(({ nodeId }) => nodeId === writer)
 
 /**
- * With flush: relaxed a replica acknowledges before its sync. The only replica of another node's segment does not: its writer could not
- * tell when it may seal the segment.
+ * Whether a replica may acknowledge before its sync under `flush: relaxed`. The only replica of another node's segment
+ * may not, because the writer could not tell when it is safe to seal.
  */
 export const mayAckUnsynced = (segment: Segment): boolean => segment.replicas.length > 1 || !writesToCache(segment)
 
-/** The segment that holds `offset`: the one that ends behind it, or the unsealed one. Null below the chain's first base. */
+/**
+ * Returns the segment that contains `offset`; the unsealed segment contains every offset from its base. Null if the
+ * offset is outside the chain.
+ */
 export function segmentAt(partition: Pick<Partition, 'chain'>, offset: Offset): Segment | null {
   for (let i = partition.chain.length - 1; i >= 0; i--) {
     const segment = partition.chain[i] as Segment

@@ -1,49 +1,70 @@
 /**
- * The bounds and the waits of the chain's core, and what happens at each. Waits are counted in `tick`s alone, as
- * `now - since >= wait`; 0 means at the next tick.
+ * The limits and timeouts of the chain's core, and what happens at each. Timeouts are measured only by `tick` events,
+ * as `now - since >= wait`, so 0 means the next tick.
  */
 export interface ChainSettings {
-  /** In one append or one copy message, a single larger batch excepted. */
+  /** Maximum size of one append or repair message. A single larger batch is still sent. */
   readonly appendBytesMax: number
-  /** Sent to one replica and not acknowledged. At the bound what follows waits, and is read back from the store later. */
+  /**
+   * Maximum bytes sent to one replica and not yet acknowledged. Later batches wait, and are read back from the store
+   * when the window opens.
+   */
   readonly inflightBytesMax: number
-  /** Appended and not acknowledged by one replica. Beyond it the writer slows down to that replica's pace. */
+  /**
+   * Limit on the bytes appended but not acknowledged by one replica. Beyond it the writer slows down to that replica's
+   * pace.
+   */
   readonly lagBytesMax: number
   readonly lagBatchesMax: number
-  /** The writer does not wait for a lagging replica that has acknowledged nothing for so long. */
+  /** The writer stops waiting for a lagging replica that has acknowledged nothing for this long. */
   readonly lagWaitMs: number
-  /** The backlog of a replica that the writer does not wait for. Beyond it the replica counts as lost, and the segment is sealed without it. */
+  /**
+   * Limit on the backlog of a replica that the writer is not waiting for. Beyond it the replica counts as lost, and the
+   * segment is sealed without it.
+   */
   readonly backlogBytesMax: number
   readonly backlogBatchesMax: number
-  /** Appended and not committed. Beyond it produces are held. */
+  /** Limit on the bytes appended but not committed. Beyond it new batches are buffered. */
   readonly uncommittedBytesMax: number
-  /** Produces that a writer holds. Beyond it they are refused as `THROTTLED`; the broker asks `mustWait` first, and keeps them itself. */
+  /**
+   * Limit on the batches that a writer buffers. Beyond it they are refused as `THROTTLED`; to avoid that, the broker
+   * checks `mustWait` first and queues them itself.
+   */
   readonly bufferBytesMax: number
   readonly bufferBatchesMax: number
-  /** A segment of this size asks for a placement of the next one. */
+  /** When a segment reaches this size, its writer requests a placement for the next one. */
   readonly rollBytes: number
   readonly rollRecords: number
-  /** A segment that cannot be rolled takes nothing beyond this: produces are refused as `THROTTLED`. */
+  /** Hard size limit for a segment that cannot be rolled. Beyond it batches are refused as `THROTTLED`. */
   readonly segmentBytesMax: number
-  /** A replica that owes acknowledgements and gives none for so long counts as lost. */
+  /** A replica with outstanding appends that acknowledges nothing for this long counts as lost. */
   readonly replicaTimeoutMs: number
-  /** Without an answer for so long a message counts as lost, and is sent again. */
+  /** A message without a response for this long is considered lost and is resent. */
   readonly resendMs: number
-  /** A planned roll waits so long for what is in flight to commit; then it freezes where the commit offset is. */
+  /**
+   * Minimum time that a planned roll waits for batches in flight to commit, before it may freeze at the current commit
+   * offset.
+   */
   readonly drainMs: number
-  /** A command whose outcome is not known is proposed again, as the same request. */
+  /** Interval at which a command with an unknown outcome is proposed again, under the same request id. */
   readonly proposeRetryMs: number
-  /** A placement that does not come, or is refused, is asked for again. */
+  /** Interval at which a placement is requested again if none arrived or it was refused. */
   readonly placeRetryMs: number
-  /** Between two publications of commit offsets to a peer. */
+  /** Minimum interval between two messages with commit offsets to a peer. */
   readonly publishMs: number
-  /** A recovery that has its fence quorum waits so long for the other replicas, which may hold more. */
+  /**
+   * How long after fencing began a recovery with a fence quorum still waits for the other replicas, which may have more
+   * records.
+   */
   readonly fenceWaitMs: number
-  /** A segment of one copy with `uncleanSeal` whose only replica does not answer a fence for so long is given up. */
+  /** With `uncleanSeal`, a segment whose only replica does not reply to a fence for this long is given up. */
   readonly uncleanWaitMs: number
-  /** Copying of sealed segments to this node, per repair. Beyond it the next read waits. */
+  /** Rate limit for copying a sealed segment to this node, per repair. The next read is delayed accordingly. */
   readonly repairBytesPerSecond: number
-  /** The most that one tick counts as time in which the others were silent: a node that stalled does not count its stall. */
+  /**
+   * The most time that one tick adds to timeouts, so that a node which stalled does not mistake its stall for silence
+   * of the others.
+   */
   readonly tickMsMax: number
 }
 
@@ -85,7 +106,7 @@ export const chainSettingBounds: { readonly [Name in keyof ChainSettings]: Bound
 
 const names = Object.keys(chainSettingBounds) as (keyof ChainSettings)[]
 
-/** The defaults with `changes`; null when one of them lies outside its bounds. */
+/** Returns the default settings with `changes` applied, or null if a value is out of bounds. */
 export function chainSettings(changes: Partial<ChainSettings> = {}): ChainSettings | null {
   const settings = Object.fromEntries(names.map(name => [name, changes[name] ?? chainSettingBounds[name].default]))
   const isInside = (name: keyof ChainSettings) => {

@@ -1,6 +1,6 @@
 /**
- * What every message must be before the core looks at what it says: whole numbers where numbers are, batches that follow each
- * other. Peers are authenticated, not infallible; what is unsound is ignored, like a message that was lost.
+ * Validates messages before the core processes them: numbers must be non-negative integers, and batches must be
+ * consecutive. Peers are authenticated but may have bugs. An invalid message is ignored as if it had been lost.
  */
 import { unreachable } from '../base/invariant.ts'
 import type { Batch, ChainMessage } from './messages.ts'

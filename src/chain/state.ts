@@ -1,6 +1,6 @@
 /**
- * The state of the chain's core: plain data that `structuredClone` copies. One `Chain` per node holds what the node knows of
- * all partitions, its copies of segments, and the roles that it plays at the moment: writer, recoverer, copier.
+ * The state of the chain's core, as plain data that `structuredClone` can copy. One `Chain` per node holds the node's
+ * view of all partitions, its replicas of segments, and its current roles: writer, recoverer and repairer.
  */
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState, ProducerTable } from '../log/producers.ts'
@@ -13,63 +13,78 @@ import type { SegmentStore } from './store.ts'
 export interface Chain {
   readonly self: Peer
   readonly settings: ChainSettings
-  /** The last stop was unclean: of a topic with flush: relaxed, a segment that is not known here may have been acknowledged. */
+  /**
+   * True after an unclean shutdown. With `flush: relaxed`, this node may then have acknowledged a segment that is
+   * missing on its disk.
+   */
   readonly mayHaveLost: boolean
-  /** As of the latest tick. */
+  /** The monotonic time of the latest tick. */
   nowMs: number
   wallMs: number
-  /** Time as far as this node took part in it: what waits are counted in. */
+  /** Elapsed time without this node's own stalls (see `tickMsMax`). All timeouts are measured in it. */
   pacedMs: number
   leaseUntilMs: number
-  /** It has had a lease: the records here are those of this boot, or newer. */
+  /**
+   * True once this incarnation has had a lease, which proves that the local metadata is at least as new as its
+   * registration.
+   */
   isCurrent: boolean
   publishedMs: number
   remindedMs: number
   nextWrite: number
   durableWrite: number
   nextProposal: number
-  /** What proposals without a final outcome are about. */
+  /** By proposal number, the segment of each proposal that has no final outcome yet. */
   readonly undecided: Map<number, SegmentId>
-  /** Why the node stopped; it answers nothing more. */
+  /** Why the core halted, or null. A halted core ignores all events. */
   halted: string | null
-  /** Writes that somebody waits for, in the journal's order. */
+  /** Writes whose durability triggers an action, in journal order. */
   pending: PendingWrite[]
   readonly peers: Map<NodeId, KnownPeer>
   /** Nodes whose disks are full. */
   full: readonly NodeId[]
-  /** Those that the metadata have, and those of which something is here. */
+  /** The partitions that are in the metadata or have data on this node. */
   readonly partitions: Map<PartitionKey, PartitionState>
   /**
-   * The newest that the metadata had given out as of the records here. They do so in the order of their log: whatever is up to this one
-   * and in no record was deleted, and nothing more need be remembered of it.
+   * The highest segment id allocated in the metadata that this node has applied. Ids are allocated in log order, so an
+   * id up to this one that no partition lists belongs to a deleted segment. No other record of deleted segments is
+   * needed.
    */
   newestSegment: SegmentId
   readonly segments: Map<SegmentId, LocalSegment>
   readonly writers: Map<SegmentId, Writer>
-  /** Writers for which time matters: they wait for something. Most have nothing to wait for, and ticks pass them by. */
+  /** Segments whose writers are waiting for something and so need ticks. Most writers are idle, and ticks skip them. */
   readonly watched: Set<SegmentId>
-  /** What writers here have sent to others and not committed: as of the last tick, and with what came and went since. */
+  /**
+   * Bytes that this node's writers have sent to other nodes but not committed. Recounted at each tick and adjusted in
+   * between.
+   */
   uncommittedBytes: number
-  /** Of that, what they cannot commit while others are silent: as of the last tick, and with what came since. */
+  /**
+   * The part of `uncommittedBytes` that cannot be committed because replicas are silent. Recounted at each tick, and
+   * only increased in between.
+   */
   stuckBytes: number
-  /** What waits in the buffers of writers here: as of the last tick, and with what came and went since. */
+  /** Bytes in the buffers of this node's writers. Recounted at each tick and adjusted in between. */
   heldBytes: number
-  /** By the segment before theirs: writers that ask for the producers' state at its end. */
+  /** For each writer that is requesting the producer state, maps the previous segment to the writer's segment. */
   readonly asking: Map<SegmentId, SegmentId>
   readonly recoveries: Map<SegmentId, Recovery>
   readonly repairs: Map<SegmentId, Repair>
   readonly removals: Map<SegmentId, Removal>
-  /** Segments written here whose commit offset not all replicas were told. */
+  /** Segments that this node writes whose commit offset has not been sent to all replicas. */
   readonly unpublished: Set<SegmentId>
-  /** Copies here that hold more than they know to be committed. */
+  /** Local replicas that have records above their known commit offset. */
   readonly behind: Set<SegmentId>
-  /** Only copies that this node was to go on with, and must recover first. */
+  /** Segments whose only replica is on this node, and which must be recovered before it can resume writing. */
   readonly unresumed: Map<SegmentId, PartitionId>
-  /** Messages that need what the store is fetching. */
+  /** Messages that wait for the store to load data. */
   readonly postponed: Postponed[]
 }
 
-/** A message about a segment, as it will be taken up again: the network might have delayed it as long. */
+/**
+ * A message that will be processed again later. That is safe, because the network could have delayed it just as long.
+ */
 export interface Postponed {
   readonly from: Peer
   readonly message: Extract<ChainMessage, { readonly segment: SegmentId }>
@@ -84,26 +99,26 @@ export interface KnownPeer {
 export interface PartitionState {
   readonly id: PartitionId
   record: Partition | null
-  /** Segments of which this node has bytes, in the order in which it got to know them. */
+  /** The segments of which this node has a replica, in the order in which it learned of them. */
   readonly copies: Set<SegmentId>
-  /** Those of them that are cache copies of replicated segments. */
+  /** The subset of `copies` that are cache copies of replicated segments. */
   readonly caches: Set<SegmentId>
-  /** Some of them are not in the record: not yet, or not any more. */
+  /** True if some of `copies` may be missing from the metadata, either not yet or no longer listed. */
   hasStrays: boolean
   /** The segment that this node writes, or wrote last. */
   writing: SegmentId | null
-  /** The segment that this node recovers. */
+  /** The segment that this node is recovering. */
   recovering: SegmentId | null
-  /** The controller found no nodes for the next segment: acks=all is refused. */
+  /** True if the controller found too few nodes for the next segment. acks=all is then refused. */
   isShort: boolean
 }
 
-/** What is done when a write is durable. */
+/** A journal write, with the kind of action to take when it is durable. */
 export type PendingWrite =
   | { readonly write: number; readonly kind: 'append'; readonly segment: SegmentId; readonly end: Offset }
   | { readonly write: number; readonly kind: 'recovery'; readonly segment: SegmentId; readonly end: Offset }
   | { readonly write: number; readonly kind: 'copy'; readonly segment: SegmentId; readonly end: Offset }
-  /** `to` is told what the copy held when it was fenced; null: nobody asked. */
+  /** `to` gets a fence reply with the replica's `end` at the time of the fence. Null if no reply is needed. */
   | {
       readonly write: number
       readonly kind: 'fence'
@@ -115,55 +130,72 @@ export type PendingWrite =
   | { readonly write: number; readonly kind: 'seal'; readonly segment: SegmentId }
   | { readonly write: number; readonly kind: 'drop'; readonly segment: SegmentId }
 
-/** This node's copy of a segment. */
+/** This node's replica of a segment. */
 export interface LocalSegment {
   readonly partition: PartitionId
   readonly id: SegmentId
   readonly base: Offset
   /** This node writes or wrote the segment without being a replica (`writesToCache`). */
   readonly isCache: boolean
-  /** The only epoch under which it is written normally; 0 while only a fence or a recovery told of it. */
+  /**
+   * The only epoch under which normal appends are accepted. 0 while the segment is known only from a fence or a
+   * recovery.
+   */
   epoch: number
   /** Nothing with a lower epoch is accepted. */
   fenceEpoch: number
-  /** As far as it is on disk. */
+  /** The highest fence epoch that is durable. */
   durableFence: number
-  /** LEO: behind the last batch that was accepted. */
+  /** The log end offset: the offset after the last accepted batch. */
   end: Offset
-  /** As far as it is on disk; with flush: relaxed, as far as it is written. */
+  /** The end of the batches that may be acknowledged: those synced or, with `flush: relaxed`, those written. */
   durableEnd: Offset
-  /** As far as it is synced. */
+  /** The end of the synced batches. */
   syncedEnd: Offset
-  /** As far as it was acknowledged before the sync. */
+  /** The end of the batches that were acknowledged on a `written` event, before their `durable` event. */
   earlyEnd: Offset
-  /** The highest commit offset that this node was told of; `base` after a start. */
+  /**
+   * The highest commit offset that this node has learned. After a restart it is `base` unless the disk has recorded
+   * one.
+   */
   commit: Offset
-  /** What this node proposed to seal it with, as its writer or with its own copy as a recoverer: known to be true when the record says the same. */
+  /**
+   * The end and checksum that this node proposed for the seal, as the writer or as a recoverer with its own replica. If
+   * the metadata has the same end, the checksum need not be recomputed.
+   */
   proposed: { readonly end: Offset; readonly checksum: number } | null
-  /** The end of the verified copy. */
+  /** The end offset once the replica is verified and sealed, otherwise null. */
   sealedEnd: Offset | null
   isSealDurable: boolean
-  /** The metadata says that it is not written any more; nothing but repair may add to it. */
+  /** True once the metadata shows that the segment takes no more appends. Only a repair may add to the replica then. */
   isClosed: boolean
   standing: Standing
   /**
-   * What the start found against an old copy. What that means says the record, which may be one from before this boot until the first
-   * lease: until then `standing` follows it. Null: nothing, or it is settled.
+   * The problems found with this replica at startup. Their meaning depends on the metadata, which may be stale until
+   * the first lease, so `standing` is recomputed until then. Null if there were none or the condition is settled.
    */
   found: Pick<RestoredSegment, 'standing' | 'isUnsynced'> | null
-  /** The write that created it: what earlier writes of the same segment come to is of no interest. */
+  /**
+   * The number of the write that created this replica. Completions of earlier writes for the same segment are ignored.
+   */
   openedBy: number
-  /** Null: not known, or the copy is sealed and old, and the store is asked. */
+  /**
+   * The producer state at `base`. Null if it is unknown, or if the replica is sealed and old, in which case the store
+   * has it.
+   */
   producersAtBase: readonly ProducerState[] | null
-  /** At `end`; null: not known, or not needed any more. */
+  /** The producer state at `end`. Null if it is unknown or no longer needed. */
   producers: ProducerTable | null
-  /** How to take back from `producers` what is not committed, the oldest first. */
+  /** Undo log for the uncommitted changes to `producers`, oldest first. */
   readonly undo: ProducerUndo[]
-  /** Who gets the acks. */
+  /** The node to which acks are sent. */
   writer: NodeId | null
   recoverer: NodeId | null
   recoveryEpoch: number
-  /** What the start found of an unsealed copy, until the record tells who goes on with the segment. */
+  /**
+   * The size and producer state of an unsealed replica as found at startup, kept until the metadata shows which node
+   * continues the segment.
+   */
   atStart: Pick<RestoredSegment, 'bytes' | 'producers'> | null
 }
 
@@ -180,68 +212,79 @@ export interface Writer {
   readonly epoch: number
   readonly leaderEpoch: LeaderEpoch
   readonly ackQuorum: number
-  /** Its own copy is a cache copy, and not among `replicas`. */
+  /** True if the writer keeps only a cache copy, and is not among `replicas`. */
   readonly isCache: boolean
-  /** Of a stored segment: how far its journal in the object store has it. It has no `replicas` then. Else null. */
+  /**
+   * For a diskless segment, the end offset that its journal in the object store has reached; `replicas` is then empty.
+   * Otherwise null.
+   */
   storedEnd: Offset | null
-  /** Nobody can fence it: without a lease it must not do anything. */
+  /** True if no other node can fence this writer, so it must not append or commit without a lease. */
   readonly isLeaseBound: boolean
   /**
-   * starting: asks for the producers' state. draining: a planned roll waits for what is in flight. placing: frozen, and waits
-   * for a placement. frozen: a SealAndOpen is under way. stopped: another one goes on.
+   * - `starting`: fetching the producer state.
+   * - `draining`: a planned roll waits for the batches in flight.
+   * - `placing`: frozen, and waiting for a placement.
+   * - `frozen`: a SealAndOpen is in progress.
+   * - `stopped`: another writer takes over.
    */
   phase: 'starting' | 'writing' | 'draining' | 'placing' | 'frozen' | 'stopped'
   next: Offset
   commit: Offset
-  /** Of everything appended. */
+  /** Total size of all appended batches; `count` is their number. */
   bytes: number
   count: number
   readonly replicas: Progress[]
-  /** Appended batches, in order; those that all replicas have and that are answered are gone. */
+  /** Appended batches, in order. An entry is removed once all live replicas have it and its producer has a response. */
   readonly entries: Entry[]
-  /** `bytes` and `count` before the first of `entries`. */
+  /** The values of `bytes` and `count` before the first of `entries`. */
   trimmedBytes: number
   trimmedCount: number
   /** Index in `entries` of the first one that is not committed. */
   committed: number
-  /** Index in `entries` of the first one that is not on this node's disk; with a cache copy, on no replica's. */
+  /**
+   * Index in `entries` of the first batch that is not on this node's disk or, with a cache copy, on any replica's disk.
+   */
   local: number
   /** Produces that wait for the next segment, for the producers' state, or for commits. */
   readonly buffer: Produce[]
   bufferBytes: number
-  /** Who waited was sent away when its lease ended while its seal was under way. */
+  /** True while the writer is frozen without a lease. Its pending produces were failed when that began. */
   isCutOff: boolean
-  /** The segment has reached a limit of its topic, and ends behind all that was appended. */
+  /** True if the segment has reached a limit of its topic. It will be sealed after all appended batches. */
   isFull: boolean
-  /** A placement was asked for. */
+  /** The pending request for a placement, or null. */
   place: { readonly reason: SealReason; readonly avoid: NodeId[]; askedMs: number } | null
   roll: Roll | null
-  /** Whose holders know the producers' state at `base`; null for the first segment that is left. */
+  /** The previous segment, whose replicas have the producer state at `base`. Null for the oldest retained segment. */
   readonly before: SegmentId | null
-  /** When it asked one of them. */
+  /** When the writer last requested that producer state. */
   askedMs: number
 }
 
 export interface Progress {
   readonly nodeId: NodeId
   readonly diskId: DiskId
-  /** lost: does not answer, or is too far behind. unfit: cannot vouch for what it holds. */
+  /** `lost`: the replica does not respond, or is too far behind. `unfit`: its data cannot be trusted. */
   state: 'live' | 'lost' | 'unfit'
   durableEnd: Offset
-  /** Of `Writer.bytes` and `Writer.count`, what lies below `durableEnd`. */
+  /** The parts of `Writer.bytes` and `Writer.count` that lie below `durableEnd`. */
   durableBytes: number
   durableCount: number
   sentEnd: Offset
   sentBytes: number
-  /** While it lags: what the writer may append before it waits for this replica again. */
+  /** While the replica lags, the bytes that the writer may still append before it waits for this replica again. */
   creditBytes: number
-  /** When it last got on, or began to owe something. */
+  /** When the replica last advanced, or when it was sent new batches after being caught up. */
   progressMs: number
-  /** When something was last sent again. */
+  /** When the writer last resent batches to the replica. */
   resentMs: number
-  /** How far it had been sent then; until it has acknowledged that, it gets one message at a time. */
+  /**
+   * `sentEnd` at the time of the last resend. Until the replica has acknowledged this offset, it gets one message at a
+   * time.
+   */
   resentEnd: Offset
-  /** It has answered, so it has the producers' state at the base. */
+  /** True once the replica has sent an ack, so it has the producer state at the base. */
   hasAnswered: boolean
   toldCommit: Offset
 }
@@ -249,13 +292,13 @@ export interface Progress {
 export interface Entry {
   readonly base: Offset
   readonly end: Offset
-  /** `Writer.bytes` and `Writer.count` behind it. */
+  /** The values of `Writer.bytes` and `Writer.count` after this batch. */
   readonly bytes: number
   readonly count: number
   readonly token: number
   readonly acks: Acks
   isAnswered: boolean
-  /** Retries that came while it was in flight. */
+  /** The producer's retries that arrived while this batch was in flight. */
   retries: { readonly token: number; readonly acks: Acks; isAnswered: boolean }[] | null
 }
 
@@ -269,11 +312,11 @@ export interface Roll {
   readonly reason: SealReason
   readonly next: Placement | null
   readonly startedMs: number
-  /** When the commit offset last rose since. */
+  /** When the commit offset last advanced during this roll. */
   advancedMs: number
-  /** What is not committed is not waited for. */
+  /** If true, the roll does not wait for uncommitted batches. */
   readonly isUrgent: boolean
-  /** Where the segment is to end; from then on nothing at or behind it is acknowledged. Null while draining. */
+  /** The proposed end of the segment. Once it is set, no record at or after it is acknowledged. Null while draining. */
   end: Offset | null
   proposal: Proposal | null
 }
@@ -293,19 +336,19 @@ export interface Recovery {
   readonly replicas: readonly Replica[]
   next: Placement
   spares: readonly Replica[]
-  /** The only replica may be given up. */
+  /** True if the segment may be sealed without its only replica (`uncleanSeal`). */
   readonly isUncleanAllowed: boolean
   phase: 'beginning' | 'fencing' | 'copying' | 'completing' | 'done'
   epoch: number
   proposal: Proposal | null
   readonly replies: Map<NodeId, FenceAnswer>
-  /** The highest commit offset that a reply told of. */
+  /** The highest commit offset in any clean fence reply. */
   commit: Offset
   fencingSinceMs: number
   sentMs: number
-  /** When a copy of the tail last got on. */
+  /** When the copying of the tail last made progress. */
   progressMs: number
-  /** Decided when the fence quorum has answered. */
+  /** The segment's end, chosen once a fence quorum has replied. */
   end: Offset
   readonly targets: Map<NodeId, CopyTarget>
 }
@@ -316,11 +359,11 @@ export interface FenceAnswer {
   readonly end: Offset
 }
 
-/** A replica that lacks some of the tail. */
+/** A replica or spare that must hold the tail, with its progress. */
 export interface CopyTarget {
   replica: Replica
   durableEnd: Offset
-  /** When the read or the append for it was sent; -1: nothing is under way. */
+  /** When the last read or append for this target was sent, or -1 if none is in flight. */
   askedMs: number
   isUnfit: boolean
 }
@@ -329,18 +372,21 @@ export interface Repair {
   readonly partition: PartitionId
   readonly segment: SegmentId
   sources: readonly NodeId[]
-  /** Which source is asked. */
+  /** Index in `sources` of the node being read from. */
   source: number
   askedMs: number
   /** When the next read may be sent. */
   nextMs: number
   isReading: boolean
   proposal: Proposal | null
-  /** The version of the partition's record that shows what was proposed, once that is known to be done. */
+  /**
+   * Once the proposal has an outcome, the partition version that reflects it. The repair ends when this node has
+   * applied that version.
+   */
   shownAt: number | null
 }
 
-/** A deleted segment whose bytes are gone here. */
+/** The pending removal of this node from a deleted segment's replicas, after its data is dropped. */
 export interface Removal {
   readonly partition: PartitionId
   readonly segment: SegmentId
@@ -348,16 +394,16 @@ export interface Removal {
   refusedMs: number | null
 }
 
-/** One step under way: the state, what it reads, and what comes out. */
+/** The context of one step: the core's state, the store that it reads and the effects that it produces. */
 export interface Turn {
   readonly chain: Chain
   readonly store: SegmentStore
   readonly effects: ChainEffect[]
-  /** What this node says to itself, taken up before the step ends. */
+  /** Messages from this node to itself, processed before the step ends. */
   readonly own: ChainMessage[]
 }
 
-// ── what comes out
+// ── effects
 
 export function write(turn: Turn, record: ChainRecord): number {
   const number = turn.chain.nextWrite++
@@ -371,12 +417,15 @@ export function send(turn: Turn, to: NodeId, channel: 'data' | 'control', messag
   else turn.effects.push({ do: 'send', to, channel, message })
 }
 
-/** Beyond so many the oldest is dropped, as on a network that lost it; whoever sent it asks again. */
+/**
+ * Maximum number of postponed messages. Beyond it the oldest is dropped as if the network had lost it, and its sender
+ * retries.
+ */
 const postponedMax = 64
 
 /**
- * Takes a message up again when the store has what it needs. What is in it then is done twice, as for a doubled one; so batches that were
- * compared with what is held are left out before.
+ * Queues a message until the store has loaded the data that it needs. It is then processed again from the start, like a
+ * duplicate. The caller must therefore remove the batches that were already compared with the replica.
  */
 export function postpone({ chain }: Turn, from: Peer, message: Postponed['message']): void {
   if (chain.postponed.length >= postponedMax) chain.postponed.shift()
@@ -384,8 +433,9 @@ export function postpone({ chain }: Turn, from: Peer, message: Postponed['messag
 }
 
 /**
- * The memory of a message is used for something else after the step. So only batches stay in it that are held here already, and are to be
- * compared; the sender hears how far that is, and sends the rest again.
+ * Strips the payloads from a postponed message, because its memory is reused after the step. Only the headers of
+ * batches that the replica already has are kept, for comparison. The sender learns the replica's end and resends the
+ * rest.
  */
 function withoutBytes<Message extends { readonly segment: SegmentId; readonly batches: readonly Batch[] }>(
   { segments }: Chain,
@@ -408,21 +458,24 @@ export function propose(turn: Turn, command: ChainCommand): Proposal {
   return { number, command, askedMs: turn.chain.pacedMs }
 }
 
-/** Asks again, as the same request, when the wait for the outcome is over. */
+/** Repeats a proposal under the same request id once `proposeRetryMs` has passed. */
 export function proposeAgain(turn: Turn, proposal: Proposal): void {
   if (!isDue(turn.chain, proposal.askedMs, turn.chain.settings.proposeRetryMs)) return
   proposal.askedMs = turn.chain.pacedMs
   turn.effects.push({ do: 'propose', proposal: proposal.number, command: proposal.command })
 }
 
-/** Something that must never be was found: the node stops. */
+/** Stops the node because an invariant is violated. */
 export function halt(turn: Turn, sentence: string): void {
   if (turn.chain.halted !== null) return
   turn.chain.halted = sentence
   turn.effects.push({ do: 'halt', sentence })
 }
 
-/** The writer sends nothing to other nodes: it waits for nothing but its disk, or for its journal in the object store. */
+/**
+ * Whether the writer replicates to no other node, and waits only for its own disk or for its journal in the object
+ * store.
+ */
 export const isAlone = ({ replicas, isCache, storedEnd }: Writer): boolean =>
   storedEnd !== null || (replicas.length === 1 && !isCache)
 

@@ -1,9 +1,10 @@
 /**
- * What the chain's core reads of this node's segments. It reflects every `write` effect performed so far, durable or not.
+ * The interface through which the chain's core reads this node's segments. It reflects every `write` effect performed
+ * so far, durable or not.
  *
- * A store keeps what is recent in memory and the rest on disk, and a step cannot wait for a disk. So any question may be answered
- * `later`: the store then fetches what was asked for, keeps it until it is asked for again, and the driver feeds `loaded`. Asked once
- * more after that, it fetches it once more: whoever needs several answers remembers what he made of those that he had.
+ * A store keeps recent data in memory and the rest on disk, and a step cannot wait for a disk. So any query may return
+ * `later`. The store then loads the result and keeps it until the query is repeated, and the driver sends `loaded`.
+ * Each loaded result is returned only once, so a caller that needs several must remember its progress.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
@@ -16,56 +17,67 @@ export type Later = typeof later
 export interface SegmentFacts {
   readonly bytes: number
   readonly maxTimestamp: number
-  /** Over the batches' checksums in order. Never 0, which stands for one that is not known: a store that computes 0 says 1. */
+  /**
+   * A checksum over the batches' checksums, in order. Never 0, which means unknown; a store that computes 0 returns 1.
+   */
   readonly checksum: number
 }
 
 /** The part of a store that verifies its replicas and repairs them in place. */
 export interface ReplicaChecks {
-  /** The metadata counts this node's replica of a sealed segment as complete, and it is not. */
+  /** Reports that the metadata counts this node's replica of a sealed segment as complete although it is not. */
   lacks(partition: PartitionId, segment: SegmentId): void
   /**
-   * A damaged replica may have batches that no other has. `keep`: ask again later. `discard`: it may be dropped and copied anew.
-   * `rebuilt`: the store has made it complete.
+   * Decides what to do with a damaged replica, which may have batches that no other replica has. `keep`: ask again
+   * later. `discard`: it may be dropped and copied again. `rebuilt`: the store has made it complete.
    */
   whatOfDamaged(segment: SegmentId): 'keep' | 'discard' | 'rebuilt'
-  /** Whether a sealed replica may be reported as complete. One from an earlier boot may have been found corrupt then. */
+  /**
+   * Whether a sealed replica may be reported as complete. One that an earlier incarnation sealed may have been found
+   * corrupt before the restart.
+   */
   mayCount(segment: SegmentId, isFromEarlierBoot: boolean): boolean
   /** Whether lookups should go to another replica, because this one may be corrupt. */
   isAvoided(segment: SegmentId): boolean
 }
 
 export interface SegmentStore {
-  /** Left out where replicas never change once they are written. */
+  /** Omitted by stores whose replicas cannot become corrupt. */
   readonly checks?: ReplicaChecks | undefined
   /**
-   * Batches from the one at or behind `from`, at least one if there is one, then up to `bytesMax`. Of the segment that this node
-   * writes, what is not committed is always at hand.
+   * Returns batches starting with the one at or after `from`: at least one if any exists, and then up to `bytesMax`.
+   * The uncommitted batches of a segment that this node writes are always in memory.
    */
   read(segment: SegmentId, from: Offset, bytesMax: number): readonly Batch[] | Later
-  /** Of [base, end). Null when the segment does not reach `end`. */
+  /** Returns the size, maximum timestamp and checksum of [base, end), or null if the replica does not reach `end`. */
   summary(segment: SegmentId, end: Offset): SegmentFacts | null | Later
   /**
-   * Whether the segment that this node writes may end at `end`, although it has more there: not while the store could not give that up. Once
-   * it may, it can.
+   * Whether the segment that this node writes may be sealed at `end` although its replica is longer. False while the
+   * store could not truncate there. After returning true, the store guarantees that it can.
    */
   mayEnd(segment: SegmentId, end: Offset): boolean
-  /** Whether so much of another writer may come in now. */
+  /** Whether the store can accept `bytes` from another node now. */
   hasRoom(partition: PartitionId, bytes: number): boolean
   /**
-   * So much of what this node writes may be there that cannot be committed while others are silent: it stays in memory, and all partitions share
-   * that.
+   * Limit on the bytes that this node's writers may hold uncommitted while replicas are silent. These bytes stay in
+   * memory, which all partitions share.
    */
   readonly stuckBytesMax: number
-  /** The producers' state where a sealed copy begins: it is not kept in memory. Null when it is not known. */
+  /** Returns the producer state at the base of a sealed replica, which is not kept in memory. Null if it is unknown. */
   producersAtBase(segment: SegmentId): readonly ProducerState[] | null | Later
   /**
-   * The producers' state at the end of a copy that is sealed, or that nothing was added to since the start. What is behind `end` is being
-   * cut off in this very step, and does not count. Null when the state is not known at its base.
+   * Returns the producer state at the end of a replica that is sealed or unchanged since startup. Batches after `end`
+   * are being truncated in this step, and do not count. Null if the state at the replica's base is unknown.
    */
   producersAtEnd(segment: SegmentId, end: Offset, wallMs: number): readonly ProducerState[] | null | Later
-  /** The producers' state at the end of a segment that no node has, as the archive knows it. Left out where there is none to ask. */
+  /**
+   * Returns the producer state at the end of a segment that exists only in tiered storage. Omitted without tiered
+   * storage.
+   */
   producersInArchive?(partition: PartitionId, segment: SegmentId): readonly ProducerState[] | Later
-  /** The same for a segment whose replicas do not know it, replayed from the partition's batches. Null: not this time. */
+  /**
+   * Returns the producer state at the end of a segment whose replicas lack it, by replaying the partition's batches.
+   * Null if this attempt failed.
+   */
   producersRebuilt?(partition: PartitionId, segment: SegmentId): readonly ProducerState[] | null | Later
 }

@@ -4,8 +4,9 @@ import { readableEnd } from './replica.ts'
 import type { Chain, PartitionState } from './state.ts'
 
 /**
- * What is readable of the unsealed segment here, but at least where that begins: everything before is sealed, and what is sealed
- * is committed. So it does not go back when the writer changes.
+ * Returns the readable end of this node's replica of the unsealed segment, but at least that segment's base, because
+ * all earlier segments are sealed and therefore committed. The high watermark thus does not decrease when the writer
+ * changes.
  */
 export function highWatermarkOf(chain: Chain, { record }: Pick<PartitionState, 'record'>): Offset {
   const last = record?.chain.at(-1)

@@ -1,8 +1,9 @@
 /**
- * The writer of an open segment: gives offsets, sends to the replicas, counts what is durable where, commits and answers. Its
- * own copy is one of the replicas, or a cache copy, and goes through the same code (`replica.ts`); sealing and opening are in `roll.ts`.
+ * The writer of an open segment. It assigns offsets, sends batches to the replicas, tracks what each has made durable,
+ * advances the commit offset and responds to producers. Its local data is either one of the replicas or a cache copy,
+ * and uses the same code as any replica (`replica.ts`). Sealing and opening are in `roll.ts`.
  *
- *     produce ──► append to the own copy and to the others ──► acks ──► commit ──► answers, readers
+ *     produce ──► append locally and on the other replicas ──► acks ──► commit ──► responses, consumers
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -37,7 +38,7 @@ import {
 } from './state.ts'
 import { later } from './store.ts'
 
-/** Within its lease a node may be sure that nobody has taken over from it, as far as clocks can be trusted. */
+/** Whether this node's lease is valid. If so, no other node has taken over from it, as far as clocks can be trusted. */
 export const hasLease = (chain: Chain): boolean => chain.nowMs < chain.leaseUntilMs
 
 // ── produce
@@ -65,8 +66,9 @@ export function onProduce(turn: Turn, event: Extract<ChainEvent, { type: 'produc
 const isNext = ({ phase, buffer }: Writer) => phase === 'writing' && buffer.length === 0
 
 /**
- * Whether a batch would be refused only because the writer is busy: then its caller should keep it and ask again. False where too few
- * replicas are left, so that requests which need no other node do not queue behind batches that cannot be committed.
+ * Whether a batch would be refused only because the writer is busy, in which case the caller should keep it and retry.
+ * False if too few replicas are left, so that requests which need no other node do not queue behind batches that cannot
+ * be committed.
  */
 export function mustWait(view: Pick<Turn, 'chain' | 'store'>, partition: PartitionId, batch: Sized): boolean {
   const { chain } = view
@@ -83,23 +85,25 @@ export function mustWait(view: Pick<Turn, 'chain' | 'store'>, partition: Partiti
 }
 
 function whyNot(chain: Chain, writer: Writer, { token, acks }: Produce, isShort: boolean): ProduceError | null {
-  // Only the writer vouches for these; for acks=all the fence is enough.
+  // acks=0, acks=1 and lease-bound writers rely on the writer alone, so they need its lease. For acks=all, fencing is
+  // enough.
   if ((acks !== 'all' || writer.isLeaseBound) && !hasLease(chain)) return 'NOT_LEADER_OR_FOLLOWER'
   const isWanting = (acks === 'all' && isShort) || isCutOff(chain, writer)
   return isWanting ? shortError(chain, writer, token, 'NOT_ENOUGH_REPLICAS') : null
 }
 
 /**
- * It waits for what the metadata says of its seal, and its lease is over: somebody else may have written for long. What it does not
- * have to answer yet it should not keep.
+ * Whether the writer is frozen and its lease has expired. Another node may have been the writer for a long time, so
+ * this one should fail pending produces instead of holding them.
  */
 export function isCutOff(chain: Chain, writer: Writer): boolean {
   return isFrozen(writer) && chain.leaseUntilMs > 0 && !hasLease(chain)
 }
 
 /**
- * Short of replicas and without a lease, another one may well be the writer: the client is to look for it. But where too few can be
- * reached to go on, nobody here knows whether they are dead, and there is no other: every second one is told what is wrong.
+ * Chooses the error for a lack of replicas. Without a lease, another node may be the writer, so NOT_LEADER_OR_FOLLOWER
+ * sends the client to look for it. But if too few replicas are reachable, they may all be dead, leaving no other
+ * writer. This node cannot know which, so every second request gets the real `error`.
  */
 export function shortError<Error extends ProduceError>(
   { nowMs, leaseUntilMs, self, peers }: Chain,
@@ -112,7 +116,7 @@ export function shortError<Error extends ProduceError>(
   return reached.length < ackQuorum && token % 2 === 0 ? error : 'NOT_LEADER_OR_FOLLOWER'
 }
 
-/** Keeps a batch until it may be appended. */
+/** Buffers a batch until it may be appended. */
 function hold(turn: Turn, writer: Writer, produce: Produce): void {
   const { chain } = turn
   const { bytes, limits } = produce.batch
@@ -127,24 +131,27 @@ function hold(turn: Turn, writer: Writer, produce: Produce): void {
   chain.watched.add(writer.segment)
 }
 
-/** The segment has reached a limit of its topic. */
+/** Marks the segment as having reached a limit of its topic, and starts a roll. */
 function endFull(turn: Turn, writer: Writer): void {
   writer.isFull = true
   if (writer.place === null) askPlace(turn, writer, 'size')
 }
 
-/** So much is no longer held. */
+/** Subtracts `bytes` from the writer's and the node's counts of buffered bytes. */
 export function letGo(chain: Chain, writer: Writer, bytes: number): void {
   writer.bufferBytes -= bytes
   chain.heldBytes -= bytes
 }
 
-/** What waited for commits goes on. */
+/** Appends the buffered batches that were waiting for commits. */
 export function resumeProduces(turn: Turn, writer: Writer | undefined): void {
   if (writer?.phase === 'writing' && writer.buffer.length > 0) takeUp(turn, writer)
 }
 
-/** Takes up what was held, in its order and as far as it may go; the reasons to refuse it may have come meanwhile. */
+/**
+ * Appends buffered batches in order, as far as backpressure allows. Each is checked again, because a reason to refuse
+ * it may have arisen meanwhile.
+ */
 export function takeUp(turn: Turn, writer: Writer): void {
   const { buffer } = writer
   const { isShort } = stateOf(turn.chain, writer.partition)
@@ -167,7 +174,10 @@ export function takeUp(turn: Turn, writer: Writer): void {
 
 type Refused = Map<string | null, ProduceError>
 
-/** Whose batches have an order among each other: those of an idempotent producer, else those of a connection. Markers have none. */
+/**
+ * Returns the key of the batches that must keep their order: the idempotent producer, or else the connection. Null for
+ * markers, which have no order.
+ */
 function orderKey({ producerId, producerEpoch, baseSequence, sender }: NewBatch): string | null {
   if (baseSequence >= 0) return `${producerId} ${producerEpoch}`
   return sender === undefined ? null : `${sender}`
@@ -179,8 +189,8 @@ function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): vo
 }
 
 /**
- * What a producer sent behind a batch that is refused is refused with it: that batch comes again, and its place would be taken where nobody
- * knows the producer.
+ * Refuses the buffered batches that follow a refused batch of the same producer. That batch will be retried, and if the
+ * partition has no state for the producer, a later one could be appended in its place.
  */
 function refuseBehind(turn: Turn, writer: Writer, refused: Refused): void {
   for (const produce of writer.buffer.splice(0)) {
@@ -193,7 +203,7 @@ function refuseBehind(turn: Turn, writer: Writer, refused: Refused): void {
   }
 }
 
-/** Returns with which error it was refused, if it was. */
+/** Appends a batch. Returns the error if it was refused, otherwise null. */
 function append(turn: Turn, writer: Writer, { token, batch, acks }: Produce): ProduceError | null {
   const { settings } = turn.chain
   invariant(batch.records > 0, 'a batch has records')
@@ -225,8 +235,8 @@ function append(turn: Turn, writer: Writer, { token, batch, acks }: Produce): Pr
 }
 
 /**
- * Only with acks=1 does anything come while too few replicas answer. It stays in memory until they are back, however long that is, and other
- * partitions need that memory, too. One batch may always come.
+ * Limits the bytes appended while too few replicas respond, which only acks=1 allows. They stay in memory until the
+ * replicas return, however long that takes, and other partitions need that memory too. One batch is always allowed.
  */
 function mayStick({ chain, store }: Turn, writer: Writer, bytes: number): boolean {
   if (!isStuck(chain, writer)) return true
@@ -251,7 +261,10 @@ function placedBatch(batch: NewBatch, base: Offset): Batch {
   }
 }
 
-/** Writes the batch to the own copy, and notes who waits for it. The others are sent it by the caller. */
+/**
+ * Writes the batch to the local replica, and records the produce that waits for it. The caller sends it to the other
+ * replicas.
+ */
 export function appendHere(
   turn: Turn,
   writer: Writer,
@@ -283,7 +296,10 @@ export function appendHere(
 export const ownCopy = (chain: Chain, writer: Writer): LocalSegment =>
   chain.segments.get(writer.segment) as LocalSegment
 
-/** A retry of what is in flight is answered with it, in the end. */
+/**
+ * Handles a producer's retry of a batch that is already appended. If that batch is still in flight, the retry gets its
+ * response together with it.
+ */
 function answerDuplicate(
   turn: Turn,
   writer: Writer,
@@ -314,7 +330,8 @@ function sendBatch(turn: Turn, writer: Writer, local: LocalSegment, batch: Batch
     }
     if (progress.state !== 'live') continue
     if (progress.durableEnd === batch.base) progress.progressMs = chain.pacedMs
-    // What does not fit into the window, or comes behind such, is read back when there is room.
+    // A batch that does not fit in the window, or follows one that did not, is read back from the store when the window
+    // opens.
     if (progress.sentEnd !== batch.base || isWindowFull(chain, progress)) continue
     if (progress.hasAnswered) shared ??= appendMessage(writer, local, [batch], true)
     const message = progress.hasAnswered ? shared : null
@@ -322,7 +339,10 @@ function sendBatch(turn: Turn, writer: Writer, local: LocalSegment, batch: Batch
   }
 }
 
-/** Of a segment that begins with what the one before did not commit: the same as one by one, in as few messages as may be. */
+/**
+ * Sends the batches that were carried over from the previous segment. The result is the same as sending them one by
+ * one, in as few messages as possible.
+ */
 export function sendCarried(turn: Turn, writer: Writer, batches: readonly Batch[]): void {
   const { chain } = turn
   const local = ownCopy(chain, writer)
@@ -338,7 +358,7 @@ export function sendCarried(turn: Turn, writer: Writer, batches: readonly Batch[
   }
 }
 
-/** How many fit into so many bytes; at least one. */
+/** Returns how many leading batches fit in `bytesMax`, but at least one. */
 function countWithin(batches: readonly Batch[], bytesMax: number): number {
   let bytes = 0
   const first = batches.findIndex(batch => {
@@ -348,7 +368,10 @@ function countWithin(batches: readonly Batch[], bytesMax: number): number {
   return first < 0 ? batches.length : Math.max(1, first)
 }
 
-/** After a loss one message at a time, so that nothing can overtake it, until what was in doubt is acknowledged. */
+/**
+ * Whether the replica's send window is full. After a lost message the window is one message, so that none can overtake
+ * another, until the resent range is acknowledged.
+ */
 function isWindowFull({ settings }: Chain, progress: Progress): boolean {
   const { durableEnd, resentEnd, sentEnd, sentBytes, durableBytes } = progress
   if (durableEnd < resentEnd) return sentEnd > durableEnd
@@ -361,7 +384,8 @@ function appendMessage(
   batches: readonly Batch[],
   hasAnswered: boolean,
 ): MessageOf<'append'> {
-  // A replica may have answered a probe that was sent before the producers were known.
+  // Always send the producer state with the first batch: the replica may have acknowledged a probe that was sent before
+  // that state was known.
   const hasProducers = hasAnswered && batches[0]?.base !== writer.base
   return {
     type: 'append',
@@ -384,14 +408,14 @@ function sendAppend(turn: Turn, writer: Writer, progress: Progress, message: Mes
   send(turn, progress.nodeId, 'data', message)
 }
 
-/** Sends what the replica has not been sent, as far as its window goes. */
+/** Sends the replica the batches that it has not been sent yet, as far as its window allows. */
 export function pump(turn: Turn, writer: Writer, progress: Progress): void {
   const { chain, store } = turn
   if (progress.state !== 'live' || progress.nodeId === chain.self.nodeId) return
   const local = ownCopy(chain, writer)
   while (progress.sentEnd < writer.next && !isWindowFull(chain, progress)) {
     const batches = store.read(writer.segment, progress.sentEnd, chain.settings.appendBytesMax)
-    // What was written in this very step is not in the store yet; the next ack or tick comes back to it.
+    // Batches written in this step are not in the store yet. The next ack or tick sends them.
     if (batches === later || batches.length === 0) return
     if (batches[0]!.base !== progress.sentEnd) {
       halt(turn, `the writer's own copy of segment ${writer.segment} has no batch at ${progress.sentEnd}`)
@@ -401,7 +425,7 @@ export function pump(turn: Turn, writer: Writer, progress: Progress): void {
   }
 }
 
-/** Goes back to what the replica has acknowledged. */
+/** Rewinds the replica's send position to `from`, and resends from there. */
 function sendAgain(turn: Turn, writer: Writer, progress: Progress, from: Offset): void {
   progress.resentMs = turn.chain.pacedMs
   progress.resentEnd = Math.max(progress.resentEnd, progress.sentEnd) as Offset
@@ -421,7 +445,7 @@ export function onAck(turn: Turn, from: Peer, message: MessageOf<'ack'>): void {
   progress.hasAnswered = true
   if (message.end <= progress.durableEnd) {
     revive(turn, writer, progress)
-    // Said twice: it misses something, perhaps the commit offset.
+    // A repeated ack means that the replica is waiting for something, probably the commit offset.
     if (writer.commit > writer.base && from.nodeId !== chain.self.nodeId) tellCommit(turn, writer, progress)
     return
   }
@@ -454,7 +478,7 @@ function tellCommit(turn: Turn, { segment, epoch, commit }: Writer, progress: Pr
 
 const isCurrent = (writer: Writer, epoch: number) => writer.epoch === epoch && writer.phase !== 'stopped'
 
-/** Another disk under the same node id is another replica. */
+/** Finds the sender's progress by node and disk. The same node with another disk is not the same replica. */
 function progressOf(writer: Writer, from: Peer): Progress | undefined {
   return writer.replicas.find(({ nodeId, diskId }) => nodeId === from.nodeId && diskId === from.diskId)
 }
@@ -464,10 +488,11 @@ export function onGap(turn: Turn, from: Peer, message: MessageOf<'gap'>): void {
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
   if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
-  // Below what it has acknowledged: an old message. At what it was sent already: each of several in flight says the same.
+  // Ignore a gap below the acknowledged end, which is stale. Also ignore one at or after `sentEnd`: several appends in
+  // flight each report the same gap.
   if (message.end < progress.durableEnd || message.end >= progress.sentEnd) return
-  // Where messages overtake each other, each that comes early is answered by a gap. To go back for each would send more and more:
-  // once is enough, until what was sent then is acknowledged.
+  // If messages are reordered, each early one causes a gap report. Resending for each would multiply the traffic, so
+  // resend only once until that range is acknowledged or `resendMs` has passed.
   const isOnItsWay =
     progress.durableEnd < progress.resentEnd && !isDue(chain, progress.resentMs, chain.settings.resendMs)
   if (progress.state === 'lost') revive(turn, writer, progress)
@@ -488,7 +513,7 @@ function countDurable(writer: Writer, progress: Progress): void {
   progress.durableCount = Math.max(progress.durableCount, entry?.count ?? writer.trimmedCount)
 }
 
-/** How many entries end at or below `end`. */
+/** Returns the number of entries that end at or below `end`. */
 function indexBehind(entries: readonly Entry[], end: Offset): number {
   let low = 0
   let high = entries.length
@@ -500,9 +525,9 @@ function indexBehind(entries: readonly Entry[], end: Offset): number {
   return low
 }
 
-// ── commit and answers
+// ── commits and responses
 
-/** After an acknowledgement: what is committed now, and who can be answered. */
+/** Called after an acknowledgement. Advances the commit offset, responds to producers and resumes buffered batches. */
 export function settle(turn: Turn, writer: Writer): void {
   advanceCommit(turn, writer)
   answerLocal(turn, writer)
@@ -512,7 +537,7 @@ export function settle(turn: Turn, writer: Writer): void {
 
 function advanceCommit(turn: Turn, writer: Writer): void {
   const { chain } = turn
-  // FREEZE: while the own seal is under way, nothing behind its end may be acknowledged.
+  // FREEZE: while the writer's own seal is in progress, no record after the proposed end may be acknowledged.
   if (isFrozen(writer)) return
   if (writer.isLeaseBound && !hasLease(chain)) return
   const commit = writer.storedEnd ?? quorumEnd(writer)
@@ -533,7 +558,7 @@ function advanceCommit(turn: Turn, writer: Writer): void {
 export const isFrozen = (writer: Writer): boolean =>
   writer.phase === 'frozen' || writer.phase === 'placing' || writer.phase === 'stopped'
 
-/** The acknowledgement quorum's end: so many replicas have at least this durably. */
+/** Returns the highest offset that an acknowledgement quorum of replicas has made durable. */
 function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
   let best = base
   for (const { durableEnd } of replicas) {
@@ -545,12 +570,15 @@ function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
   return best
 }
 
-/** acks=1: this node's disk has it. A cache copy is lost with the process, so then one replica must have it. */
+/**
+ * Responds to acks=1 produces once this node's disk has the batch. A cache copy is lost with the process, so in that
+ * case one replica must have it.
+ */
 function answerLocal(turn: Turn, writer: Writer): void {
   if (isFrozen(writer)) return
   const { entries } = writer
   const durableEnd = writer.isCache ? longestEnd(writer) : ownCopy(turn.chain, writer).durableEnd
-  // Without a lease another writer may have begun, and only a commit still tells the truth.
+  // Without a lease another writer may have started, so only a commit proves that the batch is in the log.
   const vouches = hasLease(turn.chain)
   while (writer.local < entries.length && entries[writer.local]!.end <= durableEnd) {
     if (vouches) answerEntry(turn, writer, entries[writer.local]!, false)
@@ -578,14 +606,14 @@ function answer(turn: Turn, { leaderEpoch }: Writer, token: number, base: Offset
   turn.effects.push({ do: 'answer', token, result: { ok: true, base, leaderEpoch } })
 }
 
-/** Forgets entries that are committed, on this disk, and acknowledged by every replica that is followed. */
+/** Removes the entries that are committed, on this node's disk, and acknowledged by every live replica. */
 function trim(writer: Writer): void {
   const { entries, replicas } = writer
   let count = Math.min(writer.committed, writer.local)
   for (const progress of replicas) {
     if (progress.state === 'live') count = Math.min(count, indexBehind(entries, progress.durableEnd))
   }
-  // Moving the rest is not worth it for a few.
+  // Removing only a few entries is not worth shifting the rest of the array.
   if (count === 0 || (count < 32 && count < entries.length)) return
   const last = entries[count - 1]!
   writer.trimmedBytes = last.bytes
@@ -595,7 +623,7 @@ function trim(writer: Writer): void {
   writer.local -= count
 }
 
-// ── replicas that are lost
+// ── lost replicas
 
 export function loseReplica(turn: Turn, writer: Writer, progress: Progress, state: 'lost' | 'unfit'): void {
   if (progress.state === state || progress.state === 'unfit') return
@@ -603,7 +631,10 @@ export function loseReplica(turn: Turn, writer: Writer, progress: Progress, stat
   if (!isFrozen(writer)) askPlace(turn, writer, 'replica lost')
 }
 
-/** It speaks again. What it missed is read from the store, however much that is. */
+/**
+ * Marks a lost replica as live again after it has responded. The batches that it missed are read from the store,
+ * however many there are.
+ */
 export function revive(turn: Turn, writer: Writer, progress: Progress): void {
   if (progress.state !== 'lost') return
   progress.state = 'live'
@@ -617,14 +648,14 @@ export function revive(turn: Turn, writer: Writer, progress: Progress): void {
   if (writer.place?.reason === 'replica lost' && !isFrozen(writer)) writer.place = null
 }
 
-/** Nothing is sent to a lost replica; so that it can show that it is back, it is asked now and then. */
+/** Probes the lost replicas. They get no appends, so a periodic probe is how they can show that they are back. */
 export function probeLost(turn: Turn, writer: Writer): void {
   for (const progress of writer.replicas) {
     if (progress.state === 'lost' && progress.nodeId !== turn.chain.self.nodeId) probe(turn, writer, progress)
   }
 }
 
-/** Nothing but the commit offset: the answer tells whether the replica is there, and fit. */
+/** Sends an append with only the commit offset. The response shows whether the replica is reachable and clean. */
 export function probe(turn: Turn, writer: Writer, progress: Progress): void {
   const message = appendMessage(writer, ownCopy(turn.chain, writer), [], progress.hasAnswered)
   progress.toldCommit = writer.commit
@@ -632,7 +663,7 @@ export function probe(turn: Turn, writer: Writer, progress: Progress): void {
 }
 
 export function askPlace(turn: Turn, writer: Writer, reason: SealReason): void {
-  // A node that is unfit for this segment is as good as any for the next.
+  // Avoid only lost nodes. A node whose replica of this segment is unfit can still hold the next one.
   const avoid = writer.replicas.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId)
   const { place } = writer
   if (place !== null && place.reason === reason && isEqual(place.avoid, avoid)) return
@@ -644,7 +675,10 @@ export function askPlace(turn: Turn, writer: Writer, reason: SealReason): void {
 const isEqual = (a: readonly NodeId[], b: readonly NodeId[]) =>
   a.length === b.length && a.every((value, i) => value === b[i])
 
-/** Whether a tick may come to something. An only copy waits for nobody but its disk, and no other could do better. */
+/**
+ * Whether the writer needs ticks. A sole replica waits only for its own disk, and a timeout could not find a better
+ * one.
+ */
 export function isWaiting(writer: Writer): boolean {
   const { phase, place, roll, replicas, next, commit, isLeaseBound } = writer
   if (phase === 'stopped') return false
@@ -653,7 +687,10 @@ export function isWaiting(writer: Writer): boolean {
   return commit < next || replicas.some(({ state, durableEnd }) => state === 'live' && durableEnd < next)
 }
 
-/** What is long without an answer is sent again, and after a longer time its replica counts as lost. */
+/**
+ * Resends appends that have had no response for `resendMs`. After a longer timeout, or with too large a backlog, the
+ * replica is marked as lost.
+ */
 export function watchReplicas(turn: Turn, writer: Writer): void {
   const { chain } = turn
   const { settings } = chain
@@ -663,7 +700,7 @@ export function watchReplicas(turn: Turn, writer: Writer): void {
     const isBehind =
       writer.bytes - progress.durableBytes > settings.backlogBytesMax ||
       writer.count - progress.durableCount > settings.backlogBatchesMax
-    // Who waits for room will not answer soon.
+    // A node with a full disk will not respond soon, so it gets a shorter timeout.
     const timeoutMs = chain.full.includes(progress.nodeId) ? settings.resendMs : settings.replicaTimeoutMs
     if (isBehind || isDue(chain, progress.progressMs, timeoutMs)) {
       loseReplica(turn, writer, progress, 'lost')

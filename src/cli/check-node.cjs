@@ -1,5 +1,5 @@
-// The first file that `npm test` runs. Plain CommonJS that any Node understands, so that one too old for the rest says what
-// to do in one line instead of failing on the first type annotation.
+// The first file that `npm test` runs. It is plain CommonJS, which every Node version understands. A Node that is too
+// old for the other files therefore prints one line of advice instead of failing on the first type annotation.
 'use strict'
 
 const neededMajor = 24

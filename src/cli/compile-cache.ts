@@ -1,6 +1,6 @@
 /**
- * Turns on Node's compile cache for the installed command, before `bin/tidelog.cjs` loads the program. Node's default place is in the
- * temporary folder, where another user could plant code.
+ * Enables Node's compile cache for the installed command, before `bin/tidelog.cjs` loads the program. The cache is in a
+ * private directory, because Node's default is in the temporary directory, where another user could plant code.
  */
 import { enableCompileCache } from 'node:module'
 import { join } from 'node:path'

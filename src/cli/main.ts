@@ -1,6 +1,6 @@
 /**
- * The command line. Each verb is a file of its own, loaded when it is asked for, so that none pays for the others at its
- * start. Errors are one line on standard error; exit codes are those of `base/errors.ts`.
+ * The entry point of the command line. Each command is in its own file and is loaded on use, so that the others do not
+ * slow its startup. Errors are one line on standard error. The exit codes are defined in `base/errors.ts`.
  */
 import { Command, CommanderError, Option } from 'commander'
 import { exitCodes } from '../base/errors.ts'
@@ -46,7 +46,7 @@ async function run(words: readonly string[]): Promise<number> {
   return exitCode ?? Number(process.exitCode ?? exitCodes.ok)
 }
 
-/** What a verb could not do: said in one line, unless it is only that nobody reads any more. */
+/** Prints a command's failure in one line and returns the exit code. A closed output pipe is not a failure. */
 async function endOf(error: unknown): Promise<number> {
   const { failureOf, OutputClosed } = await import('./terminal/failure.ts')
   if (error instanceof OutputClosed) return exitCodes.ok
@@ -84,17 +84,17 @@ function startCommand(action: (flags: Flags) => Promise<void>): Command {
   return command
 }
 
-/** Defaults are applied where all sources of settings meet; here they are only shown. */
+/** Only shows the default in the help. Defaults are applied later, when all sources of settings are merged. */
 function flagOf({ name, value, isValueOptional = false, help, default: fallback }: OptionDefinition): Option {
   const shown = value !== null && fallback !== null ? `${help} (default: ${fallback})` : help
   const shownValue = value === null ? '' : isValueOptional ? ` [${value}]` : ` <${value}>`
   return new Option(`--${name}${shownValue}`, shown)
 }
 
-/** Commands that are made below this one inherit it. */
+/** Subcommands that are created afterwards inherit this configuration. */
 function configure(command: Command): void {
   command.exitOverride().configureOutput({ outputError: text => say(oneLine(text).replace(/^error: /, '')) })
 }
 
-// Whatever is still open by now, a timer or a pipe, must not keep the process.
+// Exit explicitly, so that a leftover timer or pipe does not keep the process alive.
 process.exit(await run(process.argv.slice(2)))

@@ -1,4 +1,4 @@
-/** The verbs besides `start`: what the help lists of them, and where each is when it is asked for. */
+/** The commands other than `start`, each with its help summary and a function that loads it on use. */
 import type { Command } from 'commander'
 
 export interface Verb {

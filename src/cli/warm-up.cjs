@@ -1,5 +1,6 @@
-// Loads the broker and the most used commands once after an install, so that Node keeps what it compiled: those of dist/, which
-// `bin/tidelog` starts, and the sources, which tests run. Nothing depends on it: where it cannot be done, the first start is slower.
+// Fills Node's compile cache after an install by loading the broker and the most used commands once. It covers both
+// dist/, which `bin/tidelog` starts, and the sources, which tests run. This is optional: if it fails, the first start
+// is only slower.
 const module_ = require('node:module')
 const { join } = require('node:path')
 

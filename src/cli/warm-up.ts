@@ -1,4 +1,7 @@
-/** Loads the broker and the most used commands, so that Node keeps what it compiled of them. `warm-up.cjs` runs it after an install. */
+/**
+ * Loads the broker and the most used commands, so that they enter Node's compile cache. `warm-up.cjs` runs this after
+ * an install.
+ */
 await import('./start/command.ts')
 await import('../server/logging/log.ts')
 await import('../server/server.ts')

@@ -1,4 +1,7 @@
-/** Sends acknowledgements. One request is in flight at a time, and those that are made meanwhile share the next. */
+/**
+ * Sends acknowledgements. One request is in flight at a time, and acknowledgements that are made meanwhile share the
+ * next request.
+ */
 import { nextTurn } from '../platform/real-time.ts'
 import { type QueueParts, Retries } from './retries.ts'
 import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
@@ -23,7 +26,7 @@ export class Acknowledgements {
     this.#retries = new Retries(parts)
   }
 
-  /** Resolves when it is durable; after a renewal, with the duration of the lock. */
+  /** Resolves when the acknowledgement is durable. For a renewal, resolves with the lock's duration. */
   send(acknowledgement: Acknowledgement): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ acknowledgement, sinceMs: this.#parts.clock.monotonicMs(), resolve, reject })
@@ -48,7 +51,7 @@ export class Acknowledgements {
     this.#sending = null
   }
 
-  /** Returns those that are to be sent again. */
+  /** Sends one request, and returns the acknowledgements that must be retried. */
   async #send(batch: readonly Pending[]): Promise<Pending[]> {
     const { transport, name } = this.#parts
     const acknowledgements = batch.map(({ acknowledgement }) => acknowledgement)

@@ -15,20 +15,26 @@ interface Call {
   readonly reject: (error: unknown) => void
   /** The records before this index are written. */
   next: number
-  /** It was in a request that the broker refused, perhaps for another call's record. */
+  /**
+   * The call was in a request that the broker refused, perhaps because of another call's record. It is retried in a
+   * request of its own.
+   */
   isAlone: boolean
   isDone: boolean
 }
 
 interface Batch {
   readonly records: OutgoingRecord[]
-  /** For each record, its call and its index there. */
+  /** For each record, the call that it belongs to and its index within that call. */
   readonly calls: Call[]
   readonly indexes: number[]
 }
 
 const recordsMax = 2_000
-/** In characters or bytes. JSON may need six bytes for each, and the request still fits the broker's limit. */
+/**
+ * The size limit of a request, in characters or bytes. Even if JSON needs six bytes for each, the request fits the
+ * broker's limit.
+ */
 const sizeMax = 1 << 20
 
 export class Adds {
@@ -38,7 +44,10 @@ export class Adds {
   #calls: Call[] = []
   #first = 0
   #sending: Promise<void> | null = null
-  /** A call that waits behind others does not time out while those are written. */
+  /**
+   * When a request last succeeded. Timeouts count from here, so a queued call does not time out while earlier calls
+   * make progress.
+   */
   #progressMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: QueueParts) {
@@ -55,14 +64,14 @@ export class Adds {
     })
   }
 
-  /** Resolves when every call has its outcome. */
+  /** Resolves when every call has succeeded or failed. */
   async drained(): Promise<void> {
     await this.#sending
   }
 
   async #sendAll(): Promise<void> {
     do {
-      // Callers that were just answered add their next jobs first.
+      // Yield, so that callers whose `add` has just resolved can add their next jobs to this batch.
       await nextTurn()
       await this.#send(this.#nextBatch())
       this.#dropDone()

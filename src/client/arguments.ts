@@ -1,4 +1,4 @@
-/** Checks of what a program passes to a queue. A misspelt option is an error, not a silent default. */
+/** Validates the arguments that a program passes to a queue. A misspelt option is an error, not a silent default. */
 import { TidelogError } from '../base/errors.ts'
 
 export const wrongUse = (message: string): TidelogError => new TidelogError('USAGE', message)

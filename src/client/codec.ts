@@ -1,4 +1,4 @@
-/** How the value of a job becomes the bytes of a record, and back. */
+/** Converts the value of a job to the bytes of a record, and back. */
 import { isUtf8 } from 'node:buffer'
 import { isUint8Array } from 'node:util/types'
 import { wrongUse } from './arguments.ts'
@@ -10,7 +10,10 @@ export interface Codec<T> {
   decode(bytes: Buffer): T
 }
 
-/** Takes text as it arrives over HTTP, without a copy into a buffer. */
+/**
+ * The internal form of a `Codec`. It also decodes strings, so that text received over HTTP need not be copied into a
+ * buffer.
+ */
 export interface ValueCodec<T> {
   encode(value: T): Bytes
   decode(bytes: Bytes): T

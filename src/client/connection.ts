@@ -6,13 +6,13 @@ import { type OpenQueue, type Queue, queueOpener } from './queue.ts'
 
 export interface Connection extends AsyncDisposable {
   readonly queue: OpenQueue
-  /** Closes its queues gracefully, and then its sockets. */
+  /** Closes the connection's queues gracefully, and then its sockets. */
   close(): Promise<void>
 }
 
 /**
- * Sends nothing before the first `queue()`. With several URLs of one cluster, it uses one node until that fails, and then the next.
- * Throws `CONFIG` for a URL or an option that cannot be used.
+ * Creates a connection, which sends nothing before the first `queue()`. Given several URLs of one cluster, it uses one
+ * node until that node fails, and then the next. Throws `CONFIG` for an invalid URL or option.
  *
  *     await using tidelog = connect('https://a.example:8080', { user: 'mailer', password })
  *     const mail = await tidelog.queue<Mail>('mail')

@@ -1,4 +1,7 @@
-/** JSON requests to one of a cluster's nodes: credentials, kept connections, timeouts, and the change to another node. */
+/**
+ * Sends JSON requests to one of a cluster's nodes. Handles credentials, keep-alive connections, timeouts and failover
+ * to another node.
+ */
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { ConnectionOptions } from 'node:tls'
 import { asError, TidelogError } from '../base/errors.ts'
@@ -10,16 +13,16 @@ export interface ConnectOptions {
   readonly password?: string
   /** An OAuth token, or a function that returns the current one for each request. */
   readonly token?: string | (() => string | Promise<string>)
-  /** As for `tls.connect`: `ca` for a private authority, `cert` and `key` for a client certificate. */
+  /** As for `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate. */
   readonly tls?: ConnectionOptions
 }
 
 export interface JsonRequest {
   readonly path: string
-  /** A GET if left out. */
+  /** The body of a POST. Without a body the request is a GET. */
   readonly body?: string
   readonly timeoutMs: number
-  /** Asks the broker to end its wait. A response that is on its way is still returned. */
+  /** Aborting asks the broker to end its long poll. A response that is already in flight is still returned. */
   readonly signal?: AbortSignal
 }
 
@@ -34,11 +37,11 @@ interface Node {
   readonly request: (options: RequestOptions) => ClientRequest
 }
 
-/** Shorter than the broker keeps an idle connection. */
+/** Shorter than the broker's timeout for idle connections. */
 const idleMsMax = 55_000
 /** How long a response may still take after the client has ended its side of the connection. */
 const lastResponseMsMax = 1_000
-/** A wrong certificate or scheme does not get better with time. */
+/** Error codes that are not retried, because a wrong certificate or URL scheme will not fix itself. */
 const permanentFault = /CERT|_SSL_|_TLS_|^EPROTO$|^HPE_|UNABLE_TO_|^ERR_INVALID_/
 const unknownAuthority = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_SIGNATURE_FAILURE/
 const caAdvice = "Set tls.ca to the certificate of the broker's CA: the contents of the PEM file, not its path."
@@ -54,11 +57,13 @@ export class HttpClient {
     if (urls.length === 0) throw wrongOption('connect() needs the URL of at least one node.')
     this.#nodes = urls.map(url => nodeAt(urlOf(url, options), options))
     this.#authorization = authorizationOf(options)
-    // Spreads programs over the nodes.
+    // Start at a random node, to spread clients over the cluster.
     this.#current = Math.floor(Math.random() * urls.length)
   }
 
-  /** Rejects with `OVERLOADED` or `TIMED_OUT` if the node gives no response; the next request then goes to another. */
+  /**
+   * Rejects with `OVERLOADED` or `TIMED_OUT` if the node gives no response. The next request then goes to another node.
+   */
   async send(request: JsonRequest): Promise<JsonResponse> {
     const authorization = await this.#authorization()
     if (this.#isClosed) throw new TidelogError('CLOSED', 'The connection is closed.')
@@ -97,7 +102,8 @@ function exchange(
     const request = open({ agent, host, port: url.port, method, path: url.pathname + path, headers })
     const giveUp = () => request.destroy(new TidelogError('TIMED_OUT', `${url.origin} did not respond in time.`))
     let timer = nodeClock.setTimer(timeoutMs, giveUp)
-    // Only the sending side is closed. The broker then either has responded, or sees that the client is gone and locks nothing.
+    // Half-close the socket. The broker then has either responded already, or sees that the client is gone and locks no
+    // records.
     const endWait = () => {
       if (request.socket?.connecting !== false) return void giveUp()
       request.socket.end()
@@ -140,13 +146,16 @@ function faultOf(error: Error, { origin }: URL): TidelogError {
   return new TidelogError(permanentFault.test(code) ? 'CONFIG' : 'OVERLOADED', message, error)
 }
 
-/** A proxy responds so while the node behind it is down. */
+/**
+ * The error for a response that is not JSON. A 5xx or 429 status is retriable, because a proxy responds that way while
+ * its node is down.
+ */
 function notTidelog({ statusCode = 0 }: IncomingMessage, { origin }: URL): TidelogError {
   const message = `${origin} responded with status ${statusCode} and no JSON. Is it the HTTP port of tidelog?`
   return new TidelogError(statusCode >= 500 || statusCode === 429 ? 'OVERLOADED' : 'REFUSED', message)
 }
 
-/** A URL is never repeated in an error: it may contain a password. */
+/** Errors never quote the given URL, because it may contain a password. */
 function urlOf(given: string | URL, { tls, password }: ConnectOptions): URL {
   const text = String(given).trim()
   const url = URL.parse(text.includes('://') ? text : `${tls === undefined ? 'http' : 'https'}://${text}`)

@@ -1,4 +1,4 @@
-/** The calls of a queue as requests of the HTTP API (docs/http.md). */
+/** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { bodyBytesMax, type JsonBytes } from '../wire/json-bytes.ts'
 import type { HttpClient, JsonRequest, JsonResponse } from './http-client.ts'
@@ -30,7 +30,10 @@ interface JsonDelivery extends Omit<Delivery, 'key' | 'value' | 'headers'> {
   readonly headers: readonly (readonly [string, JsonBytes])[]
 }
 
-/** Any other is `REFUSED`. */
+/**
+ * Maps the HTTP API's error codes to the client's. Other codes become `REFUSED`, or `OVERLOADED` if the status is above
+ * 500.
+ */
 const errorCodes: Readonly<Record<string, ErrorCode>> = {
   UNKNOWN_TOPIC: 'NOT_FOUND',
   UNKNOWN_GROUP: 'NOT_FOUND',
@@ -97,7 +100,8 @@ export class HttpTransport implements Transport {
 
   async #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
     const body = JSON.stringify(value)
-    // The broker would close the connection while this is still being sent, and that looks like an outage.
+    // Check the size here. The broker would close the connection during the upload, which the client would mistake for
+    // an outage.
     if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
       throw new TidelogError('TOO_LARGE', `The job does not fit into a request of ${bodyBytesMax} bytes.`)
     }

@@ -9,7 +9,7 @@ export interface Job<T> {
   readonly value: T
   /** As UTF-8 text. */
   readonly key: string | null
-  /** As UTF-8 text. Of headers with the same name, the last. */
+  /** As UTF-8 text. If a header name occurs more than once, the last value is used. */
   readonly headers: Readonly<Record<string, string | null>>
   /** The bytes of the record, for keys and headers that are not text. */
   readonly raw: RawRecord
@@ -23,13 +23,16 @@ export interface Job<T> {
   readonly attempt: number
   /** Aborts when the lock is lost, so that another worker may get the job, or when the worker is aborted. */
   readonly signal: AbortSignal
-  /** Finishes the job. Like the three others, it resolves when the broker has confirmed it, and may throw `LOCK_LOST`. */
+  /**
+   * Marks the job as done. Like `release`, `reject` and `renew`, it resolves when the broker has confirmed it, and may
+   * throw `LOCK_LOST`.
+   */
   accept(): Promise<void>
   /** Counts a failed attempt. The job is delivered again after `delayMs`, or else after the queue's backoff. */
   release(options?: { readonly delayMs?: number }): Promise<void>
-  /** Gives the job up without further attempts. It is dead. */
+  /** Marks the job as dead, without further attempts. */
   reject(): Promise<void>
-  /** Starts the lock's period again. A worker does this by itself. */
+  /** Restarts the lock's timeout. A worker does this automatically. */
   renew(): Promise<void>
 }
 
@@ -96,7 +99,10 @@ export class LockedJob<T> implements Job<T> {
     return this.#locks.renew(this.#lock)
   }
 
-  /** For the worker, when the handler has ended. What the handler did itself comes first. */
+  /**
+   * Called by the worker when the handler has ended. If the handler already accepted, released or rejected the job,
+   * that outcome stands.
+   */
   settle(type: 'accept' | 'release'): Promise<void> {
     return this.#outcome?.confirmed ?? this.#finish(type)
   }
@@ -111,14 +117,14 @@ export class LockedJob<T> implements Job<T> {
     const { receipt } = this.#lock.delivery
     const acknowledgement = delayMs === undefined ? { receipt, type } : { receipt, type, delayMs }
     const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing)
-    // A handler need not await it: its worker does, and reports a failure.
+    // A handler need not await this promise: its worker does, and reports a failure.
     if (this.#lock.isRenewed) confirmed.catch(nothing)
     this.#outcome = { type, confirmed }
     return confirmed
   }
 }
 
-/** Throws `CORRUPT`. */
+/** Throws `CORRUPT` if the record has no value or the codec cannot decode it. */
 export function decodeValue<T>(codec: ValueCodec<T>, topic: string, { value, partition, offset }: Delivery): T {
   try {
     if (value === null) throw new Error('it has no value')

@@ -1,4 +1,4 @@
-/** The locks that a queue holds: one timer renews them, and notices those that have run out. */
+/** The job locks that a queue client holds. One timer renews them and detects those that have expired. */
 import { TidelogError } from '../base/errors.ts'
 import type { Timer } from '../io/clock.ts'
 import { Acknowledgements } from './acknowledgements.ts'
@@ -8,7 +8,10 @@ import type { Acknowledgement, Delivery } from './transport.ts'
 /** The lock of one delivery. */
 export class Lock {
   readonly delivery: Delivery
-  /** A worker's locks are renewed for it. A job from `take()` may be forgotten, and must not stay locked for ever. */
+  /**
+   * Whether the lock is renewed automatically, as a worker's locks are. A job from `take()` is not, because the program
+   * may forget it and it must not stay locked forever.
+   */
   readonly isRenewed: boolean
   lockMs: number
   sinceMs: number
@@ -26,7 +29,7 @@ export class Lock {
     this.sinceMs = nowMs
   }
 
-  /** Made on demand: most handlers never read it, and it costs more than the rest of a job. */
+  /** Created on demand, because most handlers never read it and it costs more than the rest of a job. */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
     if (this.#abort !== null) this.#controller.abort(this.#abort.reason)
@@ -41,13 +44,13 @@ export class Lock {
 
 const checksPerLock = 10
 const checkMsMax = 1_000
-/** The part of a lock's duration after which it is renewed. The rest is time for retries. */
+/** The fraction of a lock's duration after which it is renewed. The remaining time is for retries. */
 const renewAfter = 1 / 3
 
 export class Locks {
   readonly #parts: QueueParts
   readonly #acknowledgements: Acknowledgements
-  /** Apart from the others, which wait for the disk. */
+  /** Renewals are sent separately from other acknowledgements, which wait for the broker's disk. */
   readonly #renewals: Acknowledgements
   readonly #held = new Set<Lock>()
   #timer: Timer | null = null
@@ -66,14 +69,18 @@ export class Locks {
     return lock
   }
 
-  /** Accepts, releases or rejects. It is sent even if the lock seems to have run out: the broker decides. */
+  /**
+   * Accepts, releases or rejects a job. The acknowledgement is sent even if the lock seems to have expired, because
+   * only the broker can decide that.
+   */
   finish(lock: Lock, acknowledgement: Acknowledgement): Promise<number> {
     this.#held.delete(lock)
     return this.#acknowledgements.send(acknowledgement)
   }
 
   async renew(lock: Lock): Promise<void> {
-    // The broker starts the new period later than this, so the lock never lasts longer here than there.
+    // Take the time before sending. The broker starts the new period later, so the client never assumes a longer lock
+    // than the broker grants.
     const sinceMs = this.#parts.clock.monotonicMs()
     try {
       lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' })
@@ -85,7 +92,7 @@ export class Locks {
     }
   }
 
-  /** Waits for the acknowledgements that were made. The other locks run out in the broker. */
+  /** Waits for the pending acknowledgements. The remaining locks expire at the broker. */
   async close(): Promise<void> {
     await this.#acknowledgements.drained()
     this.#timer?.cancel()
@@ -127,7 +134,10 @@ export class Locks {
     }
   }
 
-  /** A renewal that crosses the job's own acknowledgement fails too, and that is no loss. */
+  /**
+   * Aborts the job's signal only if the lock is still held. A renewal that races with the job's own acknowledgement
+   * also fails, but that is not a lost lock.
+   */
   #lose(lock: Lock, reason: TidelogError): void {
     if (this.#held.delete(lock)) lock.abort(reason)
   }

@@ -1,4 +1,4 @@
-/** A queue as a program uses it, over any transport: a share group on a topic. See docs/queues.md. */
+/** The queue API for programs, over any transport. A queue is a share group on a topic. See docs/queues.md. */
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -30,13 +30,16 @@ import {
 } from './worker.ts'
 
 export interface QueueOptions<T> extends QueueSettings {
-  /** The share group. Each job goes to one worker of each group. The name of the topic by default. */
+  /** The share group. Each job goes to one worker of each group. Defaults to the topic's name. */
   readonly group?: string
   /** How values are stored. `json` by default. */
   readonly codec?: 'json' | 'string' | 'bytes' | Codec<T>
   /** How long a call is retried while no broker can serve it. 30 seconds by default. */
   readonly timeoutMs?: number
-  /** Receives what handlers throw, lost locks, records that cannot be decoded, and outages. By default they go to standard error. */
+  /**
+   * Receives errors that handlers throw, lost locks, records that cannot be decoded, and outages. By default they go to
+   * standard error.
+   */
   readonly onError?: ErrorListener<T>
 }
 
@@ -53,7 +56,7 @@ export interface AddOptions {
 }
 
 export interface TakeOptions {
-  /** 1 by default. Fewer may come even if more are ready. */
+  /** The maximum number of jobs, 1 by default. Fewer may be returned even if more are ready. */
   readonly max?: number
   /** How long to wait for the first job. 0 by default. */
   readonly waitMs?: number
@@ -61,7 +64,7 @@ export interface TakeOptions {
   readonly signal?: AbortSignal
 }
 
-/** Opens a queue: creates its topics if necessary, and stores the settings that differ. */
+/** Opens a queue. Creates its topics if necessary, and stores any settings that differ from those in the broker. */
 export interface OpenQueue {
   (topic: string, options: QueueOptions<string> & { readonly codec: 'string' }): Promise<Queue<string>>
   (topic: string, options: QueueOptions<Uint8Array> & { readonly codec: 'bytes' }): Promise<Queue<Uint8Array>>
@@ -77,14 +80,14 @@ export interface Queue<T> extends AsyncDisposable {
    * If a response is lost, the job is sent again and may then be in the queue twice. After `TIMED_OUT`, it may or may not be there.
    */
   add(job: NewJob<T>, options?: AddOptions): Promise<Added>
-  /** The same for many jobs. This is not atomic: after an error, some of them may be in the queue. */
+  /** Adds many jobs. This is not atomic: after an error, some of them may be in the queue. */
   add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<Added[]>
-  /** Starts a worker, which renews the locks of its jobs and outlasts restarts of the broker. */
+  /** Starts a worker, which renews the locks of its jobs and survives restarts of the broker. */
   work(handler: Handler<T>, options?: WorkOptions<T>): Worker
   /** Locks jobs without a worker. The caller acknowledges each, and renews its lock if necessary. */
   take(options?: TakeOptions): Promise<Job<T>[]>
   info(): Promise<QueueInfo>
-  /** Puts the jobs in the group's dead-letter topic back into their queues, with all their attempts. */
+  /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
   /** Stops the workers gracefully, and waits for added jobs and acknowledgements. */
   close(): Promise<void>
@@ -108,7 +111,7 @@ const addNames = ['delayMs']
 export interface QueueHost {
   readonly transport: (timeoutMs: number) => Transport
   readonly clock?: Clock
-  /** Holds each queue while it is open. */
+  /** The set of open queues. Each queue adds itself when it opens and removes itself when it closes. */
   readonly open?: Set<Queue<never>>
 }
 
@@ -136,10 +139,10 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #locks: Locks
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
-  /** Of the calls of `take()` that wait. */
+  /** One controller for each `take()` call that is waiting, so that `close()` can end the wait. */
   readonly #waits = new Set<AbortController>()
   #closing: Promise<void> | null = null
-  /** Later than `#closing`: handlers that are finishing may still add jobs. */
+  /** Set later than `#closing`, because handlers that are finishing may still add jobs. */
   #isClosed = false
 
   constructor(parts: QueueParts, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
@@ -239,7 +242,10 @@ class OpenedQueue<T> implements Queue<T> {
     }
   }
 
-  /** A record that cannot be decoded is a failed delivery, so that it is dead in the end. */
+  /**
+   * Locks and decodes a delivery. A record that cannot be decoded is released as a failed attempt, so that it
+   * eventually becomes dead.
+   */
   #open(delivery: Delivery, isRenewed: boolean, report: (error: unknown) => void): LockedJob<T> | null {
     const lock = this.#locks.hold(delivery, isRenewed)
     try {

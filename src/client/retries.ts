@@ -1,16 +1,16 @@
-/** Repeats a call while the broker is unavailable: during a restart, or until a cluster has a new leader. */
+/** Retries a call while the broker is unavailable: during a restart, or until a cluster has a new leader. */
 import { backoffMs } from '../base/backoff.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
 import { isRetriable, type QueueName, type Transport } from './transport.ts'
 
-/** What all parts of one queue share. */
+/** The dependencies that all parts of one queue share. */
 export interface QueueParts {
   readonly name: QueueName
   readonly transport: Transport
   readonly clock: Clock
-  /** How long a call is repeated. */
+  /** How long a call is retried. */
   readonly timeoutMs: number
 }
 
@@ -25,7 +25,9 @@ export class Retries {
     this.#parts = parts
   }
 
-  /** The error to give up with, for a call that has been tried since `sinceMs`; null to try again. */
+  /**
+   * Returns the error with which to fail a call that has been tried since `sinceMs`, or null if it should be retried.
+   */
   finalError(error: unknown, sinceMs: number): unknown {
     const { clock, timeoutMs } = this.#parts
     if (!isRetriable(error)) return error

@@ -1,7 +1,7 @@
 /**
- * Takes jobs for workers and for `take()`. Takers that ask at the same time share a request, which asks for exactly what they can
- * begin. Workers have one request in flight between them. Every job that a response brings goes to one of the request's takers, even
- * to one that has stopped waiting: nothing stays locked unnoticed.
+ * Takes jobs for workers and for `take()`. Takers that ask at the same time share one request, which asks for exactly
+ * as many jobs as they can start. All workers together have at most one request in flight. Every job in a response is
+ * handed to one of the request's takers, even if that taker has stopped waiting, so no job stays locked unnoticed.
  */
 import { setImmediate } from '../platform/real-time.ts'
 import { type QueueParts, Retries } from './retries.ts'
@@ -15,13 +15,13 @@ interface Taker {
   readonly signal: AbortSignal
   readonly resolve: (deliveries: readonly Delivery[]) => void
   readonly reject: (error: unknown) => void
-  /** Since when its requests have failed; null after one that did not. */
+  /** When the taker's requests started to fail. Null after a successful request. */
   failingSinceMs: number | null
-  /** Of the request that asks for it now. */
+  /** Aborts the request that is in flight for this taker. Null if there is none. */
   request: AbortController | null
 }
 
-/** Short enough for proxies, and to notice a node that hangs. */
+/** The longest long poll. Short enough for proxy timeouts, and to detect a hung node. */
 const pollMsMax = 10_000
 export const takeMax = 10_000
 
@@ -85,7 +85,7 @@ export class Takes {
     this.#schedule()
   }
 
-  /** Returns the takers that have no outcome yet. */
+  /** Sends one request, and returns the takers that are still waiting. */
   async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
     const { transport, name, clock } = this.#parts
     const beganMs = clock.monotonicMs()
@@ -104,14 +104,14 @@ export class Takes {
     }
     for (const taker of takers) taker.failingSinceMs = null
     const nowMs = clock.monotonicMs()
-    // A broker that is stopping ends every wait at once.
+    // Back off after an early empty response, because a broker that is stopping ends every long poll at once.
     if (deliveries.length === 0 && nowMs - beganMs < waitMs / 2) await this.#retries.backOff(signal)
     else this.#retries.succeeded()
     let given = 0
     return takers.filter((taker, index) => {
       const share = deliveries.slice(given, given + (counts[index] as number))
       given += share.length
-      // A response has jobs of one partition, so only an empty one shows that there are no more.
+      // A response has jobs of only one partition, so only an empty response proves that no more jobs are ready.
       if (share.length === 0 && (deliveries.length > 0 || nowMs < taker.untilMs)) return true
       return void taker.resolve(share)
     })

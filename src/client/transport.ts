@@ -1,6 +1,7 @@
 /**
- * What a queue needs of a broker, in this process or over HTTP. Each call is one attempt, and rejects with a `TidelogError`.
- * `OVERLOADED` and `TIMED_OUT` mean that the call may be repeated, and that it may have had its effect.
+ * The broker operations that a queue needs, in this process or over HTTP. Each call is one attempt, and rejects with a
+ * `TidelogError`. `OVERLOADED` and `TIMED_OUT` mean that the call may be retried, and that it may already have taken
+ * effect.
  */
 import { TidelogError } from '../base/errors.ts'
 
@@ -9,7 +10,7 @@ export type Bytes = string | Uint8Array
 
 export interface Transport {
   setUp(queue: QueueName, settings: QueueSettings): Promise<void>
-  /** Resolves with an error, too, because some of the records may be written. */
+  /** Returns an error in the outcome instead of rejecting, because some of the records may have been written. */
   add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome>
   /** An abort ends the wait. Records that were locked before it are still returned. */
   take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
@@ -23,9 +24,9 @@ export interface QueueName {
   readonly group: string
 }
 
-/** What `queue()` stores in the broker. A setting that is left out keeps its value there. */
+/** The settings that `queue()` stores in the broker. A setting that is left out keeps its current value. */
 export interface QueueSettings {
-  /** Of the topic, if it has to be created. */
+  /** The number of partitions, if the topic has to be created. */
   readonly partitions?: number
   /** How often a job is delivered before it is dead: `share.delivery.count.limit`, 5 by default. */
   readonly attempts?: number
@@ -37,7 +38,10 @@ export interface QueueSettings {
   readonly lockMs?: number
   /** With `key`, jobs with the same key run one after the other. */
   readonly order?: 'none' | 'key'
-  /** Whether jobs of open and aborted transactions are delivered. They are not, unless a Kafka share consumer began the group. */
+  /**
+   * Whether jobs of open and aborted transactions are delivered. By default they are not, unless a Kafka share consumer
+   * created the group.
+   */
   readonly isolation?: 'read_committed' | 'read_uncommitted'
   /** The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. */
   readonly deadLetters?: string
@@ -47,7 +51,7 @@ export interface OutgoingRecord {
   readonly key: Bytes | null
   readonly value: Bytes
   readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
-  /** 0 for none. */
+  /** 0 for no delay. */
   readonly delayMs: number
 }
 
@@ -79,10 +83,10 @@ export interface Acknowledgement {
   readonly delayMs?: number
 }
 
-/** After a renewal, how long the lock lasts. Otherwise 0, or the error. */
+/** The lock's duration after a renewal, 0 after any other successful acknowledgement, or the error. */
 export type AcknowledgeResult = number | TidelogError
 
-/** Sums over the partitions of the topic. */
+/** Counts of jobs, summed over the partitions of the topic. */
 export interface QueueInfo {
   /** Can be taken now. Includes records that the broker has not read yet, which may turn out to be delayed or blocked. */
   readonly ready: number
@@ -100,7 +104,7 @@ export interface QueueInfo {
   readonly oldestAgeMs: number | null
   /** Dead jobs that are not in the dead-letter topic yet. */
   readonly deadLettersWaiting: number
-  /** Why they cannot be written there; null if nothing has failed. */
+  /** Why dead jobs cannot be written to the dead-letter topic. Null if no write has failed. */
   readonly deadLetterProblem: string | null
   /** False until a worker of the group has asked for a job of this topic. Until then, all its records count as ready. */
   readonly hasBegun: boolean

@@ -35,12 +35,12 @@ export interface Worker extends AsyncDisposable {
   stop(options?: { readonly timeoutMs?: number }): Promise<void>
 }
 
-/** The queue, as its workers use it. */
+/** The part of a queue that its workers use. */
 export interface JobSource<T> {
   readonly clock: Clock
   readonly onError: ErrorListener<T> | undefined
   take(max: () => number, signal: AbortSignal): Promise<readonly Delivery[]>
-  /** Null for a record that cannot be decoded: it is reported and released. */
+  /** Returns null if the record cannot be decoded. The record is then reported and released. */
   open(delivery: Delivery, report: (error: unknown) => void): LockedJob<T> | null
 }
 
@@ -68,7 +68,8 @@ export class RunningWorker<T> implements Worker {
     this.#onError = onError
     const running = this.#run(signal)
     this.ended = running.catch(() => {})
-    // Without a listener, a worker that cannot go on is an unhandled rejection unless the program awaits `done`.
+    // Without an `onError` listener, a fatal worker error becomes an unhandled rejection unless the program awaits
+    // `done`.
     this.done = onError === undefined ? running.then() : running
   }
 
@@ -106,7 +107,10 @@ export class RunningWorker<T> implements Worker {
     }
   }
 
-  /** While acknowledgements stall, the worker does not run up ever more jobs that would be delivered again. */
+  /**
+   * Unconfirmed acknowledgements beyond `concurrency` occupy slots. While acknowledgements stall, the worker thus does
+   * not keep running jobs that would be delivered again.
+   */
   #freeSlots(): number {
     return this.#concurrency - this.#running.size - Math.max(this.#unconfirmed - this.#concurrency, 0)
   }
@@ -120,7 +124,8 @@ export class RunningWorker<T> implements Worker {
   async #takeSome(): Promise<void> {
     let deliveries: readonly Delivery[] = []
     try {
-      // A slot that was free stays free of running jobs, though acknowledgements may have piled up since.
+      // Ask for at least one job: the slot is still free of running jobs, even if unconfirmed acknowledgements have
+      // piled up since.
       deliveries = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#stopping.signal)
     } catch (error) {
       if (!isRetriable(error)) throw error

@@ -1,7 +1,7 @@
 /**
- * What the archive (the object store) means for a segment's record: ranges that follow each other from the segment's base on, and
- * copies on nodes that nobody needs any more. And what becomes of an object when no record names it: it is condemned, until it is
- * deleted.
+ * Tiered storage in a segment's metadata record. The uploaded ranges are consecutive and start at the segment's base
+ * offset. Once they cover the whole segment, its local replicas may be deleted. An object that no record refers to any
+ * more is "condemned": the metadata lists it until it has been deleted.
  */
 import type { Offset } from '../base/ids.ts'
 import {
@@ -17,8 +17,8 @@ import {
 import { type Refused, refused } from './outcome.ts'
 
 /**
- * The segment with these ranges. What was covered stays so: copies may have been given up for it. An open segment is archived up to
- * what is committed, which only its writer can know.
+ * Returns the segment with these uploaded ranges. The uploaded part may never shrink, because local replicas may have
+ * been deleted in reliance on it. An open segment may be uploaded up to its commit offset, which only its writer knows.
  */
 export function withArchive(segment: Segment, archive: readonly ArchivedRange[]): Segment | Refused {
   const { base, end, state } = segment
@@ -33,14 +33,17 @@ export function withArchive(segment: Segment, archive: readonly ArchivedRange[])
   return { ...segment, archive }
 }
 
-/** Local retention: from here on the archive has the segment, and no node has to. */
+/** Local retention: removes all replicas of a fully uploaded segment. From then on only the object store has it. */
 export function withoutCopies(segment: Segment): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   if (!isArchived(segment)) return refused('INVALID', 'the archive does not have all of it')
   return segment.replicas.length === 0 ? segment : { ...segment, replicas: [], complete: [] }
 }
 
-/** The topic leaves the archive: from here on copies on nodes are all that there is. */
+/**
+ * For a topic that leaves tiered storage: forgets the uploaded ranges. From then on only the local replicas have the
+ * segment.
+ */
 export function withoutArchive(segment: Segment, completeCopies: number): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   if (isStored(segment)) return refused('INVALID', 'a stored segment has no replica but a cache copy')
@@ -48,18 +51,24 @@ export function withoutArchive(segment: Segment, completeCopies: number): Segmen
   return segment.archive.length === 0 ? segment : { ...segment, archive: [] }
 }
 
-// ── objects that nobody names
+// ── object keys, and objects that are no longer referenced
 
-/** All that the archive has of a partition. */
+/** The key prefix of all of a partition's objects in the object store. */
 export const folderOfObjects = (id: PartitionId): string => `p/${partitionKey(id)}/`
 
-/** The shared objects of a journal. They are condemned together, when no range is in any of them. */
+/**
+ * The key prefix of a journal's shared objects. They are condemned together, once no segment has a range in any of
+ * them.
+ */
 export const folderOfShared = (journal: number): string => `b/${journal}/`
 
-/** The range is in a shared object, beside those of other partitions. */
+/** Whether the range is in a shared object, which also holds ranges of other partitions. */
 export const isShared = ({ object }: Pick<ArchivedRange, 'object'>): boolean => object.startsWith('b')
 
-/** The object of a range: its key behind the cluster's id. The record has its kind's letter and its name. */
+/**
+ * The key of a range's object, relative to the cluster's prefix. In the metadata, `object` is one letter for the kind
+ * of object, followed by its name.
+ */
 export function objectOf(
   id: PartitionId,
   { object, base }: { readonly object: string; readonly base: Offset },
@@ -67,7 +76,7 @@ export function objectOf(
   return `${folderOfObjects(id)}${String(base).padStart(20, '0')}.${object.slice(1)}`
 }
 
-/** What `before` names and `after` does not. */
+/** The keys of the objects that `before` refers to and `after` does not. */
 export function forgottenObjects(id: PartitionId, before: Partition, after: Partition): readonly string[] {
   const { old, now } = changedSegments(before.chain, after.chain)
   const lost = objectsOf(id, old)
@@ -75,7 +84,10 @@ export function forgottenObjects(id: PartitionId, before: Partition, after: Part
   return [...lost]
 }
 
-/** The stretches in which two chains differ. Most changes are of one segment, so the others are only compared. */
+/**
+ * The parts in which two chains differ, without their common prefix and suffix. Most changes affect one segment, so the
+ * others cost only an identity comparison.
+ */
 export function changedSegments(old: readonly Segment[], now: readonly Segment[]) {
   let [first, oldEnd, nowEnd] = [0, old.length, now.length]
   while (first < oldEnd && old[first] === now[first]) first++

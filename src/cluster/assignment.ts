@@ -1,15 +1,15 @@
 /**
- * Partitions whose copies are to be on certain nodes, because somebody said so: Kafka's assignments. Most have none, and lie where
- * the cluster finds room.
+ * Explicit replica assignments, as in Kafka. Most partitions have none, and the cluster chooses their nodes.
  *
- * An assignment is a wish of the metadata; the controller brings the copies there. As long as nodes of it are down others stand in.
- * A partition that was sent elsewhere counts as moving until all that it has is complete on the new nodes, and nowhere else.
+ * An assignment is the desired state in the metadata, and the controller moves the replicas there. While assigned nodes
+ * are down, other nodes substitute for them. A reassignment is in progress until all of the partition's segments are
+ * complete on the new nodes and have no replica on any other node.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { isStored, needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
 import { replicationOf } from './replication.ts'
 
-/** What Kafka calls a reassignment that is under way. */
+/** A reassignment in progress, with Kafka's adding and removing replicas. */
 export interface Move {
   readonly adding: readonly NodeId[]
   readonly removing: readonly NodeId[]
@@ -19,7 +19,10 @@ interface Registered {
   readonly nodes: ReadonlyMap<NodeId, { readonly diskId: DiskId }>
 }
 
-/** What a partition is to have: of an assignment as many copies as that names. */
+/**
+ * A partition's replication config. An assignment overrides the topic's replication factor with its own number of
+ * nodes.
+ */
 export function wantedOf(
   topic: { readonly replication: ReplicationConfig; readonly configs: ReadonlyMap<string, string> },
   assignment: readonly NodeId[],
@@ -27,12 +30,15 @@ export function wantedOf(
   const { replication, configs } = topic
   const replicas = assignment.length
   if (replicas === 0 || replicas === replication.replicas) return replication
-  // With more copies than the topic has elsewhere, more of min.insync.replicas can be had.
+  // With more replicas than the topic's replication factor, more of the configured `min.insync.replicas` can be met.
   const minInsync = Math.max(Math.min(replication.minInsync, replicas), replicationOf(replicas, configs).minInsync)
   return { ...replication, replicas, minInsync }
 }
 
-/** Sends a partition to these nodes; with none it goes back to where it came from, if it is under way. */
+/**
+ * Reassigns a partition to the nodes `to`. An empty list cancels a reassignment in progress and restores the previous
+ * nodes.
+ */
 export function assign(partition: Partition, to: readonly NodeId[], { nodes }: Registered): Partition {
   const { movedFrom } = partition
   if (to.length > 0)
@@ -41,8 +47,9 @@ export function assign(partition: Partition, to: readonly NodeId[], { nodes }: R
 }
 
 /**
- * The nodes that a partition belongs to: those that it was assigned, or else those where it is written. What it lacks there is
- * on nodes that are down, or has no place yet; it is wanted all the same.
+ * The nodes from which a reassignment starts: the current assignment, or else the replicas of the newest segments. If
+ * those are fewer than the replication factor (nodes are down, or replicas are not placed yet), other registered nodes
+ * fill the list.
  */
 function homeOf({ assignment, chain, config }: Partition, nodes: Registered['nodes']): readonly NodeId[] {
   if (assignment.length > 0 || chain.length === 0) return assignment
@@ -50,7 +57,7 @@ function homeOf({ assignment, chain, config }: Partition, nodes: Registered['nod
   return [...new Set([...holders, ...nodes.keys()])].slice(0, config.replicas)
 }
 
-/** Null when it is not under way. */
+/** Returns null if no reassignment is in progress. */
 export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' | 'movedFrom'>): Move | null {
   if (movedFrom.length === 0) return null
   return {
@@ -60,8 +67,8 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
 }
 
 /**
- * The nodes that clients are told of, the preferred writer first: those that the partition is assigned to, those that it leaves, and
- * whoever stands in for one that is down. Without an assignment, those that it is written on.
+ * The replica list that clients see, preferred writer first: the assigned nodes, the nodes that the partition is moving
+ * from, and substitutes for nodes that are down. Without an assignment, the replicas of the last segment.
  */
 export function replicasOf({ assignment, movedFrom, chain }: Partition): readonly NodeId[] {
   const written = chain.at(-1)?.replicas.map(({ nodeId }) => nodeId) ?? []
@@ -70,14 +77,14 @@ export function replicasOf({ assignment, movedFrom, chain }: Partition): readonl
   return assignment.length === 0 ? written : [...new Set([...assignment, ...movedFrom, ...written])]
 }
 
-/** The record of a partition that has come to where it was sent says so. */
+/** Marks the reassignment as finished once all segments are on the assigned nodes. */
 export function withArrival(partition: Partition, context: Registered): Partition {
   const { movedFrom, chain } = partition
   if (movedFrom.length === 0 || !chain.every(segment => isThere(partition, segment, context))) return partition
   return { ...partition, movedFrom: [] }
 }
 
-/** What no node has to keep is everywhere. */
+/** Whether the segment is complete on exactly the assigned nodes. A segment that needs no replica always qualifies. */
 function isThere({ assignment }: Partition, segment: Segment, { nodes }: Registered): boolean {
   const { state, replicas, complete } = segment
   if (state === 'deleting' || needsNoReplica(segment)) return true

@@ -1,6 +1,6 @@
 /**
- * Dynamic broker configs in the metadata: the cluster-wide defaults and those of single nodes. The state machine only stores the
- * text. The proposer has validated it, and `config/dynamic-configs.ts` says what it means.
+ * Dynamic broker configs in the metadata: the cluster-wide defaults and per-node overrides. The state machine only
+ * stores the text. The proposer has validated it, and `config/dynamic-configs.ts` interprets it.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -13,7 +13,7 @@ type Configs = ReadonlyMap<string, string>
 /** The scope of the cluster-wide defaults. Any other scope is a node's id. */
 export const clusterWide = -1
 
-/** Never changed in place: a reader notices a change by the identity. */
+/** Never changed in place, so a reader detects a change by comparing object identity. */
 export interface StoredBrokerConfigs {
   /** One version for all scopes, because a change is validated against the other scopes too. */
   readonly version: number
@@ -34,7 +34,7 @@ export function configureBrokers(
   return done()
 }
 
-/** The next version, in which one scope has these configs. */
+/** Returns the next version of the broker configs, with one scope's configs replaced. */
 export function withScope(before: StoredBrokerConfigs, scope: number, configs: Configs): StoredBrokerConfigs {
   const scopes = new Map(before.scopes)
   if (configs.size === 0) scopes.delete(scope)
@@ -44,7 +44,9 @@ export function withScope(before: StoredBrokerConfigs, scope: number, configs: C
 
 // ── replication throttles
 
-/** In Kafka's terms: the leader sends a copy, and the follower receives it. */
+/**
+ * Kafka's two sides of a replication throttle: the `leader` sends a segment's bytes, and the `follower` receives them.
+ */
 export type ThrottleSide = 'leader' | 'follower'
 
 const rateConfigs = {
@@ -52,7 +54,7 @@ const rateConfigs = {
   follower: 'follower.replication.throttled.rate',
 } as const
 
-/** Bytes per second for all throttled replicas of a node together; infinite where no rate is set. */
+/** The limit in bytes per second for all throttled replicas of a node together. Infinite if no rate is set. */
 export function throttleRate({ scopes }: StoredBrokerConfigs, side: ThrottleSide, nodeId: NodeId): number {
   const name = rateConfigs[side]
   return Number(scopes.get(nodeId)?.get(name) ?? scopes.get(clusterWide)?.get(name) ?? Number.POSITIVE_INFINITY)
@@ -73,7 +75,7 @@ export function replicaThrottle(
 }
 
 type ThrottledReplicas = Readonly<Record<ThrottleSide, ReadonlySet<string>>>
-/** The lists have thousands of items, and are asked for every piece of a copy. */
+/** Caches the parsed lists, which can have thousands of items and are consulted for every chunk that is copied. */
 const parsedLists = new WeakMap<Configs, ThrottledReplicas>()
 
 function throttledReplicas(configs: Configs): ThrottledReplicas {

@@ -1,14 +1,17 @@
 /**
- * How the record of one partition changes: each command as a pure function of the record. A command that the chain proposes
- * (chain/events.ts) is conditional on the segment that it means, on that segment's state and on an epoch, so it holds whoever
- * sends it and however late: two recoveries, a writer that wakes up, a retry that was applied before. Commands of the
- * controller and of the writer's housekeeping are conditional on the partition's version instead.
+ * The commands that change one partition's metadata record, each as a pure function of the record.
+ *
+ * A command from the chain core (chain/events.ts) is conditional on a segment id, that segment's state and an epoch. It
+ * is therefore safe from any sender and at any delay: two concurrent recoveries, a zombie writer, or a retry that was
+ * already applied. Commands of the controller and of the writer's housekeeping are conditional on the partition's
+ * version instead.
  *
  *     createPartition → openFirst → sealAndOpen … (beginRecovery → completeRecovery) …
  *     sealed segments: addReplica, removeReplica, removeSurplus, setArchived → releaseCopies or forgetArchive, replaceSealed
  *                      giveUpSegments, advanceStart → deleting → gone
  *
- * A refusal leaves the record as it is. So does a change that is there already: it is done again by doing nothing.
+ * A refused command leaves the record unchanged. A command whose effect is already present succeeds and changes
+ * nothing.
  */
 
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
@@ -40,32 +43,39 @@ import { withArrival } from './assignment.ts'
 import { type Refused, refused } from './outcome.ts'
 import type { NodeRole } from './record-tables.ts'
 
-/** A node as it is registered now. */
+/** A node's current registration. */
 export interface RegisteredNode {
   readonly diskId: DiskId
   readonly incarnation: number
-  /** Left out for `both`. */
+  /** Absent if the node has both roles. */
   readonly role?: NodeRole
 }
 
-/** What a change needs to know besides the record. */
+/** The inputs of a change other than the partition's record. */
 export interface ChangeContext {
   readonly nodes: ReadonlyMap<NodeId, RegisteredNode>
-  /** When it was proposed: for people and for retention. */
+  /** The time at which the command was proposed. Used for display and for retention. */
   readonly nowMs: number
-  /** The id of a segment that the change makes; it is used up if `Changed.takesSegmentId`. */
+  /** The id for a segment that the change creates. It is consumed if `Changed.takesSegmentId` is true. */
   readonly nextSegmentId: SegmentId
-  /** The journal of this writer; `fresh` where it has none yet. Left out where no topic is stored. */
+  /**
+   * Returns the id of the writer's journal in the object store, or `fresh` if it has none yet. Absent if no topic is
+   * diskless.
+   */
   readonly journalOf?: (next: Placement, fresh: SegmentId) => number
 }
 
 export interface Changed {
   readonly ok: true
-  /** The very record that went in when nothing had to change. */
+  /** The same object that was passed in, if nothing had to change. */
   readonly partition: Partition
   /**
-   * Of `beginRecovery` the recovery's epoch; of what opens or makes a segment, its id; of `addReplica` the version of the record that
-   * shows it; of `giveUpSegments` how many were given up; else 0.
+   * The command's result:
+   * - `beginRecovery`: the recovery epoch.
+   * - A command that opens or creates a segment: the segment's id.
+   * - `addReplica`: the version of the partition record that includes the replica.
+   * - `giveUpSegments`: the number of segments given up.
+   * - Otherwise 0.
    */
   readonly value: number
   readonly takesSegmentId: boolean
@@ -75,16 +85,16 @@ type Bare<Command> = Command extends unknown ? Omit<Command, 'partition'> : neve
 type ChainChange = Bare<ChainCommand>
 type ChangeOf<Name extends ChainCommand['do']> = Extract<ChainChange, { readonly do: Name }>
 
-/** What takes the place of a run of sealed segments: the same offsets, fewer bytes. */
+/** The compacted segment that replaces consecutive sealed segments. It covers the same offsets with fewer bytes. */
 export interface Compacted {
   readonly bytes: number
   readonly maxTimestamp: number
   readonly checksum: number
-  /** All of them complete. */
+  /** All of these replicas are complete. */
   readonly replicas: readonly Replica[]
-  /** Where it has everything, no copies are needed. */
+  /** The uploaded ranges. If they cover the whole segment, no replicas are needed. */
   readonly archive?: readonly ArchivedRange[] | undefined
-  /** Taken for it before; 0 or left out: the next one. */
+  /** A segment id that was reserved earlier. If 0 or absent, the next free id is used. */
   readonly id?: SegmentId | undefined
 }
 
@@ -110,7 +120,7 @@ export type PartitionChange =
   | ({ readonly do: 'dropSegments'; readonly through: SegmentId } & Versioned)
   | ({ readonly do: 'configure'; readonly config: ReplicationConfig } & Versioned)
 
-/** A partition without a segment; `openFirst` gives it one. */
+/** Creates a partition without segments. `openFirst` opens the first one. */
 export function createPartition(config: ReplicationConfig, assignment: readonly NodeId[] = []): Partition {
   return {
     version: 0,
@@ -124,7 +134,7 @@ export function createPartition(config: ReplicationConfig, assignment: readonly 
   }
 }
 
-/** Applies a command to the partition's record; the record that comes out has the next version. */
+/** Applies a command to the partition's record. If the record changes, its version increases by one. */
 export function changePartition(
   partition: Partition,
   change: PartitionChange,
@@ -184,7 +194,10 @@ const changed = (partition: Partition, value = 0): Changed => ({ ok: true, parti
 
 // ── the unsealed segment
 
-/** Or the next one of a partition that was restored from its archive: it goes on where that ends, as another leader's. */
+/**
+ * Opens a partition's first segment. Also opens the next segment of a partition that was restored from the object
+ * store: it starts where the restored log ends, under a new leader epoch.
+ */
 function openFirst(partition: Partition, next: Placement, context: ChangeContext): Changed | Refused {
   if (unsealed(partition) !== null) return refused('STALE', 'the chain has its first segment')
   const { chain, nextEpoch, logStartOffset } = partition
@@ -197,13 +210,14 @@ function openFirst(partition: Partition, next: Placement, context: ChangeContext
   )
 }
 
-/** The writer ends its segment and opens the next. */
+/** A roll: the writer seals its segment and opens the next. */
 function sealAndOpen(partition: Partition, change: ChangeOf<'sealAndOpen'>, context: ChangeContext): Changed | Refused {
   const segment = unsealed(partition)
   if (segment?.id !== change.segment) return refused('STALE', 'it is not the segment that takes records')
   if (segment.state !== 'open') return refused('STALE', 'the segment is being recovered')
   if (segment.writeEpoch !== change.epoch) return refused('STALE', `the segment’s epoch is ${segment.writeEpoch}`)
-  // Its writer would carry into the next one what it has stamped with that life's leader epoch.
+  // The writer would carry batches that it stamped with the previous cluster generation's leader epoch into the next
+  // segment.
   if (isOfEarlierLife(partition, segment))
     return refused('STALE', 'the segment is of an earlier life, and is recovered')
   const isSameWriter =
@@ -222,9 +236,11 @@ function sealAndOpen(partition: Partition, change: ChangeOf<'sealAndOpen'>, cont
 }
 
 /**
- * The node that has the only copy of the open segment has started again, and goes on in it. Nobody else can have seen anything of it
- * that this disk lacks, so readers see the same leader. The epoch is new: a seal or a recovery that was asked for before the
- * restart knows nothing of what is written after it. What the replica's incarnation says stays true: when the copy was made.
+ * Lets a restarted node resume the open segment of which it has the only replica.
+ *
+ * The leader epoch stays the same, because no consumer can have read a record that this disk lacks. The write epoch is
+ * raised, because a seal or recovery proposed before the restart does not account for records written after it. The
+ * replica entry keeps its incarnation, which records when the replica was created.
  */
 export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incarnation }: Replica): Partition {
   const segment = unsealed(partition)
@@ -238,7 +254,7 @@ export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incar
   return { ...partition, version, nextEpoch, chain: withLast(partition, resumed) }
 }
 
-/** From here on commands of the writer, and of recoverers before this one, are refused. */
+/** Starts a recovery. From now on, commands of the writer and of earlier recoverers are refused. */
 function beginRecovery(partition: Partition, change: ChangeOf<'beginRecovery'>): Changed | Refused {
   const segment = unsealed(partition)
   if (segment?.id !== change.segment) return refused('STALE', 'it is not the segment that takes records')
@@ -249,7 +265,7 @@ function beginRecovery(partition: Partition, change: ChangeOf<'beginRecovery'>):
   return changed({ ...partition, nextEpoch: recoveryEpoch, chain: withLast(partition, sealing) }, recoveryEpoch)
 }
 
-/** The recoverer ends the segment of a writer that is gone, and opens the next. */
+/** The recoverer seals the segment of a failed writer and opens the next. */
 function completeRecovery(
   partition: Partition,
   change: ChangeOf<'completeRecovery'>,
@@ -263,7 +279,7 @@ function completeRecovery(
   const complete = change.complete.map(replica => replica.nodeId)
   const replicas = change.complete.reduce(withReplica, segment.replicas)
   const isUnclean = isUncleanSeal(partition.config, segment, change)
-  // With flush: relaxed the only copy may have lost records that were there when the log start advanced.
+  // With `flush: relaxed`, the only replica may have lost records that existed when the log start offset advanced.
   const mayLack = partition.config.flush === 'relaxed' && segment.replicas.length === 1
   const sealReason = segment.sealReason === 'forced recovery' ? segment.sealReason : 'recovery'
   const least = mayLack ? cutStart(partition, change.end) : partition
@@ -282,8 +298,9 @@ function completeRecovery(
 }
 
 /**
- * Nobody who answers can vouch for the only copy, and the topic would rather lose it than wait: what Raft knows of the segment
- * is its base, and what the archive has.
+ * Whether this is an unclean seal: the segment's only replica is unavailable or cannot be trusted, and the topic
+ * prefers losing records to waiting. The segment then ends where the metadata knows it to reach: at its base offset, or
+ * at the end of its uploaded ranges.
  */
 function isUncleanSeal(config: ReplicationConfig, segment: Segment, change: ChangeOf<'completeRecovery'>): boolean {
   return (
@@ -294,7 +311,7 @@ function isUncleanSeal(config: ReplicationConfig, segment: Segment, change: Chan
   )
 }
 
-/** Only where something was lost does a segment end below the log start. */
+/** Lowers the log start offset to `end`. A segment ends below the log start offset only after data loss. */
 function cutStart(partition: Partition, end: Offset): Partition {
   return end < partition.logStartOffset ? { ...partition, logStartOffset: end } : partition
 }
@@ -320,7 +337,10 @@ function sealThenOpen(
   return open(withSealed(partition, sealed), { base: sealed.end as Offset, leaderEpoch, next }, context)
 }
 
-/** An empty segment leaves nothing to keep: the next takes its place, so that a flapping node does not lengthen the chain. */
+/**
+ * Replaces the last segment with its sealed form. An empty segment is dropped instead, so that a flapping node does not
+ * lengthen the chain.
+ */
 export function withSealed(partition: Partition, sealed: Segment): Partition {
   const before = partition.chain.slice(0, -1)
   const chain = sealed.end === sealed.base ? before : [...before, sealed]
@@ -328,9 +348,11 @@ export function withSealed(partition: Partition, sealed: Segment): Partition {
 }
 
 /**
- * What lies wholly below the log start is to be deleted. But where another node may write next, the newest sealed segment stays
- * until the next one is sealed: its copies are where the producers' state at the base of the unsealed one is kept, and without it a
- * retry would be taken for something new, and a writer that has begun to ask for it would wait in vain.
+ * Marks sealed segments that lie wholly below the log start offset as `deleting`, except `kept`.
+ *
+ * If another node may become the writer, the newest sealed segment is kept until the next one is sealed. Its replicas
+ * hold the producer state at the base of the open segment. Without that state a producer's retry would not be
+ * recognized as a duplicate, and a new writer that has already requested the state would wait in vain.
  */
 function withExpired(partition: Partition, kept: Segment | undefined): Partition {
   const { chain, logStartOffset } = partition
@@ -361,7 +383,7 @@ function open(
   }
 }
 
-/** The record of a segment that has nothing in it yet. */
+/** Creates the metadata record of a new, empty segment. */
 export function openSegment(parts: {
   readonly id: SegmentId
   readonly base: Offset
@@ -408,7 +430,10 @@ function whyNotEnd(partition: Partition, segment: Segment, end: Offset): Refused
   return null
 }
 
-/** What a sealed segment holds is committed: on an acknowledgement quorum of its copies, or in the archive. */
+/**
+ * Checks that a sealed segment's records are committed: complete on an acknowledgement quorum of its replicas, or
+ * uploaded.
+ */
 function whyNotComplete(segment: Segment, end: Offset, complete: readonly NodeId[]): Refused | null {
   if (new Set(complete).size !== complete.length) return refused('INVALID', 'a copy counts once')
   const isCopy = (nodeId: NodeId) => segment.replicas.some(replica => replica.nodeId === nodeId)
@@ -418,7 +443,10 @@ function whyNotComplete(segment: Segment, end: Offset, complete: readonly NodeId
   return null
 }
 
-/** A node that has started again since it answered may have lost what it answered for. */
+/**
+ * Refuses replicas whose node has restarted or changed its disk since it responded, because it may have lost the data
+ * that it reported.
+ */
 export function whyNotSameBoot(replicas: readonly Replica[], { nodes }: Pick<ChangeContext, 'nodes'>): Refused | null {
   for (const { nodeId, diskId, incarnation } of replicas) {
     const node = nodes.get(nodeId)
@@ -445,7 +473,10 @@ function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes }: Cha
   return null
 }
 
-/** Only where some node has a single role may the writer lack a replica: below feature level 10 that is refused. */
+/**
+ * The writer may lack a replica only if one of the placement's nodes has a single role. Below feature level 10 such a
+ * placement is refused.
+ */
 function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
   const writer = nodes.get(next.writer)?.role
   const replicas = next.replicas.map(({ nodeId }) => nodes.get(nodeId)?.role)
@@ -459,15 +490,16 @@ function whyNotStored(next: Placement, nodes: ChangeContext['nodes']): Refused |
   return writesToCache(next) ? refused('INVALID', 'the writer is the only replica of a stored segment') : null
 }
 
-// ── copies of sealed segments
+// ── replicas of sealed segments
 
-/** A copy was made, or completed; it stands for the node's earlier one on another disk. */
+/** Records that a replica was created or completed. It replaces an earlier replica of the same node on another disk. */
 function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, context: ChangeContext): Changed | Refused {
   const { segment: id, replica } = change
   const segment = segmentOf(partition, id)
   if (segment === undefined) return refused('UNKNOWN', 'there is no such segment')
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
-  // A copy that was begun before comes too late: else all the others would be made again.
+  // Refuse a replica whose copying began before the segment stopped needing replicas. Accepting it would make repair
+  // recreate all the others.
   if (needsNoReplica(segment) || isStored(segment)) return refused('STALE', 'no node has to keep the segment any more')
   const refusal = whyNotSameBoot([replica], context)
   if (refusal !== null) return refusal
@@ -479,7 +511,10 @@ function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, contex
   return changed(added, partition.version + 1)
 }
 
-/** The last complete replica stays so: it serves what it has, and a segment without one could be given up whole. */
+/**
+ * Marks a replica as incomplete, unless it is the last complete one. That replica keeps serving what it has, and a
+ * segment without any complete replica could be given up entirely.
+ */
 function withIncomplete(segment: Segment, replica: Replica, context: ChangeContext): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   const refusal = whyNotSameBoot([replica], context)
@@ -488,7 +523,10 @@ function withIncomplete(segment: Segment, replica: Replica, context: ChangeConte
   return completeCopies(rest, context) === 0 ? refused('INVALID', 'it is the last complete replica') : rest
 }
 
-/** Before that no copy can be made, as none could be checked. */
+/**
+ * Records the checksum of a segment that was sealed without one. Until then no new replica can be created, because it
+ * could not be verified.
+ */
 function setChecksum(partition: Partition, { segment: id, checksum }: ChangeOf<'setChecksum'>): Changed | Refused {
   const segment = segmentOf(partition, id)
   if (segment === undefined) return refused('UNKNOWN', 'there is no such segment')
@@ -498,7 +536,7 @@ function setChecksum(partition: Partition, { segment: id, checksum }: ChangeOf<'
   return changed(withSegment(partition, { ...segment, checksum }))
 }
 
-/** A copy is given up, or gone. */
+/** Removes a replica that its node has given up or lost. */
 function removeReplica(
   partition: Partition,
   change: ChangeOf<'removeReplica'>,
@@ -516,7 +554,10 @@ function removeReplica(
   return changed(withoutGone(withSegment(partition, rest)))
 }
 
-/** The controller takes away what is more than the topic wants. The versions tell two controllers apart. */
+/**
+ * The controller removes a replica that exceeds the replication factor. The check of the partition's version keeps two
+ * controllers from each removing one.
+ */
 function removeSurplus(
   partition: Partition,
   change: Extract<PartitionChange, { readonly do: 'removeSurplus' }>,
@@ -533,19 +574,25 @@ function removeSurplus(
   return removed
 }
 
-/** Complete copies on disks that are still there. */
+/** Counts the complete replicas on disks that are still registered. */
 export function completeCopies(segment: Segment, { nodes }: Pick<ChangeContext, 'nodes'>): number {
   const isThere = ({ nodeId, diskId }: Replica) => nodes.get(nodeId)?.diskId === diskId
   return segment.replicas.filter(replica => segment.complete?.includes(replica.nodeId) && isThere(replica)).length
 }
 
-/** Sealed, with no complete replica on a disk that still exists, and not whole in the archive. A node that is down still has its disk. */
+/**
+ * Whether a sealed segment is lost: it has no complete replica on a registered disk and is not fully uploaded. The disk
+ * of a node that is merely down still counts.
+ */
 export function isLost(segment: Segment, context: Pick<ChangeContext, 'nodes'>): boolean {
   if (segment.state !== 'sealed' || isGivenUp(segment) || isArchived(segment) || isStored(segment)) return false
   return completeCopies(segment, context) === 0
 }
 
-/** One copy per node: the same disk's is replaced by what is known of it now, another disk's is gone. */
+/**
+ * Adds or updates a node's replica. A node has at most one, so the new entry replaces any earlier one, even on another
+ * disk.
+ */
 function withReplica(replicas: readonly Replica[], replica: Replica): readonly Replica[] {
   const at = replicas.findIndex(({ nodeId }) => nodeId === replica.nodeId)
   const known = replicas[at]
@@ -554,9 +601,12 @@ function withReplica(replicas: readonly Replica[], replica: Replica): readonly R
   return isSame ? replicas : replicas.with(at, replica)
 }
 
-// ── what becomes of sealed segments
+// ── compaction, loss and retention of sealed segments
 
-/** Compaction: a new segment for a run of sealed ones. Consumers see the same offsets, some without a record. */
+/**
+ * Compaction: replaces consecutive sealed segments with one new segment. Offsets stay the same, but some no longer have
+ * a record.
+ */
 function replaceSealed(
   partition: Partition,
   change: Extract<PartitionChange, { readonly do: 'replaceSealed' }>,
@@ -573,7 +623,7 @@ function replaceSealed(
   if (run.some(segment => segment.state !== 'sealed')) return refused('INVALID', 'only sealed segments are compacted')
   if (run.some(isGivenUp)) return refused('INVALID', 'a segment that was given up is not compacted')
   if (run.some(isStored)) return refused('INVALID', 'a stored segment is not compacted')
-  // The chain is the memory of which leader epoch began where.
+  // Never merge across leader epochs, because the chain records at which offset each leader epoch began.
   if (oldest.leaderEpoch !== newest.leaderEpoch) return refused('INVALID', 'a segment has one leader epoch')
   const { replicas, id = 0 as SegmentId } = compacted
   if (id < 0 || id >= context.nextSegmentId || partition.chain.some(segment => segment.id === id)) {
@@ -603,9 +653,11 @@ function replaceSealed(
 }
 
 /**
- * All or none. Each keeps its offsets, its leader epoch and what the archive has of it. The condition is on the segments and not on the
- * partition's version: one that has got a replica again since the operator looked is not given up. Corrupt ones still have replicas, and
- * only the proposer knows that none of them is valid.
+ * Gives up all of the named segments or none. Each keeps its offsets, its leader epoch and its uploaded ranges.
+ *
+ * The command is conditional on the segments, not on the partition's version: a segment that has regained a replica
+ * since the operator listed it is not given up. Corrupt segments still have replicas, and only the proposer knows that
+ * none of them is valid.
  */
 function giveUpSegments(
   partition: Partition,
@@ -614,7 +666,7 @@ function giveUpSegments(
   context: ChangeContext,
 ): Changed | Refused {
   const named = new Set(ids)
-  // Retention may have taken some meanwhile.
+  // Retention may have deleted some of the segments meanwhile.
   const isDue = (segment: Segment) => named.has(segment.id) && segment.state !== 'deleting' && !isGivenUp(segment)
   const due = partition.chain.filter(isDue)
   const kept = due.find(one => (areCorrupt ? one.state !== 'sealed' || isArchived(one) : !isLost(one, context)))
@@ -641,7 +693,7 @@ function changeSegment(
   return changed(after === segment ? partition : withSegment(partition, after))
 }
 
-/** Retention, or a client that deletes records: what lies wholly below the log start is to be deleted. */
+/** Advances the log start offset, for retention or DeleteRecords. Segments wholly below it are marked for deletion. */
 function advanceStart(partition: Partition, offset: Offset, { nodes }: ChangeContext): Changed | Refused {
   if (offset < partition.logStartOffset) return refused('INVALID', 'the log start does not go back')
   const newest = partition.chain.findLast(({ end }) => end !== null)
@@ -650,7 +702,7 @@ function advanceStart(partition: Partition, offset: Offset, { nodes }: ChangeCon
   return changed(withoutGone(withExpired({ ...partition, logStartOffset: offset }, kept)))
 }
 
-/** The copies of the oldest segments are gone. */
+/** Removes the oldest segments from the chain after their replicas have been deleted. */
 function dropSegments(partition: Partition, through: SegmentId): Changed | Refused {
   const index = partition.chain.findIndex(segment => segment.id === through)
   if (index < 0) return refused('UNKNOWN', 'there is no such segment')
@@ -660,7 +712,10 @@ function dropSegments(partition: Partition, through: SegmentId): Changed | Refus
   return changed({ ...partition, chain: partition.chain.slice(index + 1) })
 }
 
-/** A deleted segment is forgotten with its last copy, or at once where only the archive had it; from the front, so that the chain has no gap. */
+/**
+ * Drops `deleting` segments that have no replica left, which includes those that were only in the object store. Drops
+ * only from the front, so that the chain has no gap.
+ */
 export function withoutGone(partition: Partition): Partition {
   const isGone = ({ state, replicas }: Segment) => state === 'deleting' && replicas.length === 0
   const first = partition.chain.findIndex(segment => !isGone(segment))

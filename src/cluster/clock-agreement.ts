@@ -1,6 +1,7 @@
 /**
- * Which time of day a cluster goes by, decided from what one node has measured of the others' clocks. Every time is given as an
- * offset from this node's monotonic clock, so a measurement stays true while time passes, and when this node's wall clock is set.
+ * Decides the cluster's wall-clock time from one node's measurements of the other nodes' clocks. Every time is given as
+ * an offset from this node's monotonic clock. A measurement therefore stays valid as time passes, and when this node's
+ * wall clock is set.
  */
 import type { NodeId } from '../base/ids.ts'
 
@@ -10,26 +11,35 @@ export const skewMsMax = 5_000
 /** One measurement of another node's clocks. */
 export interface ClockReading {
   readonly nodeId: NodeId
-  /** Its machine's wall clock. */
+  /** The other node's wall clock. */
   readonly wallMs: number
-  /** The cluster's time as that node knows it; null if it does not. */
+  /** The cluster's time as the other node knows it. Null if it does not know it. */
   readonly clusterMs: number | null
-  /** False if the round trip was too long, or this node's clock was set since. The node's clock is then only known to be no earlier. */
+  /**
+   * False if the round trip was too long, or if this node's clock has been set since. The reading is then only a lower
+   * bound.
+   */
   readonly isExact: boolean
 }
 
 export interface ClockFacts {
-  /** All nodes of the cluster, including this one and those that are down. */
+  /** The number of nodes in the cluster, including this one and those that are down. */
   readonly nodes: number
   readonly ownWallMs: number
   readonly readings: readonly ClockReading[]
-  /** The cluster's time as this node last knew it. `holds`: its wall clock was not set since, so it was not suspended either. */
+  /**
+   * The cluster's time as this node last knew it. `holds` is true if its wall clock has not jumped since, which also
+   * rules out a suspend.
+   */
   readonly former: { readonly clusterMs: number; readonly holds: boolean } | null
 }
 
 export interface ClusterTime {
   readonly clusterMs: number
-  /** `majority`: most clocks agree on it now. `earlier`: they once did. `guess`: it is the latest time that any clock shows. */
+  /**
+   * How the time was determined. `majority`: most clocks agree on it now. `earlier`: a majority agreed on it earlier.
+   * `guess`: it is the latest time that any clock shows.
+   */
   readonly by: 'majority' | 'earlier' | 'guess'
 }
 
@@ -44,7 +54,8 @@ export function clusterTime({ nodes, ownWallMs, readings, former }: ClockFacts):
   if (former?.holds === true) return { clusterMs: former.clusterMs, by: 'earlier' }
   const told = exact.flatMap(({ clusterMs }) => clusterMs ?? [])
   if (told.length > 0) return { clusterMs: Math.max(...told), by: 'earlier' }
-  // A timestamp that is too late delays a deletion. One that is too early would make another node delete too soon.
+  // Guess the latest time. A timestamp that is too late only delays a deletion, but one that is too early would make
+  // another node delete too soon.
   const all = [ownWallMs, former?.clusterMs ?? ownWallMs, ...readings.map(({ wallMs }) => wallMs)]
   return { clusterMs: Math.max(...all), by: 'guess' }
 }

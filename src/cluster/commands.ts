@@ -1,10 +1,11 @@
 /**
- * The commands that change the metadata, as tables (docs/formats/metadata.md). A command is an envelope (type, version of the
- * body, request id, feature level) and a body. Time and chance are inputs: whoever proposes a command puts them in.
+ * The schemas of the commands that change the metadata (docs/formats/metadata.md). A command is an envelope (type, body
+ * version, request id, feature level) and a body. Commands are deterministic: the proposer puts in any time or random
+ * value that they need.
  *
- * Every program of a cluster must read a command alike, or the copies of the metadata part ways. So a command is only proposed
- * when the cluster has finalised the feature level that it belongs to; the level in the envelope is how a program judges even
- * a command that it does not know.
+ * Every node must interpret a command identically, or the nodes' metadata diverges. So a command is proposed only after
+ * the cluster has finalized its feature level. The level in the envelope lets a node decide what to do even with a
+ * command that it does not know.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
@@ -54,47 +55,59 @@ import {
   topicConfigs,
 } from './record-tables.ts'
 
-/** The first level that there was: commands belong to it where their row names no other. */
+/** The initial feature level. A command belongs to it unless its row names another level. */
 export const firstFeatureLevel = 1
-/** Topics can grow. */
+/** Adds partitions to existing topics. */
 const growingTopics = 2
-/** Copies of segments that were sealed before there were clusters, and copies on nodes that are named. */
+/** Replication of segments that were sealed before tidelog had clusters, and replicas on explicitly named nodes. */
 export const namedCopies = 3
-/** Partitions that are sent to certain nodes. */
+/** Replica assignments: partitions that are assigned to specific nodes. */
 const assignedReplicas = 4
-/** Segments that lie in an object store, and objects that are to be deleted. */
+/** Tiered storage: segments in an object store, and objects that await deletion. */
 export const archives = 5
-/** Segments that were compacted under an id of their own, and transactions: programs before it know no marker from a record. */
+/**
+ * Compacted segments with their own ids, and transactions. Earlier releases cannot tell a transaction marker from a
+ * record.
+ */
 export const compaction = 6
-/** Users, rules and quotas. */
+/** Users, ACLs and quotas. */
 export const security = 7
-/** Lives that go on from an older state without giving a leader epoch again. */
+/** Cluster generations: continuing from an older state without reusing a leader epoch. */
 const lives = 8
-/** Topics that leave the object store before retention has taken their segments. */
+/** Topics that leave tiered storage before retention has deleted their segments. */
 export const untiering = 9
-/** Repairs by an operator or a node after a loss: segments that are given up, and a cluster that has lost its majority. */
+/**
+ * Repairs by an operator or a node after a loss: giving up segments, and recovering a cluster that has lost its
+ * majority.
+ */
 export const repairs = 10
-/** Dynamic broker configs. They came in the same release as repairs. */
+/** Dynamic broker configs. They came in the same release as `repairs`. */
 export const dynamicConfigs = 10
-/** Nodes that join, drain and leave. It came in the same release as repairs. */
+/** Nodes that join, drain and leave. This came in the same release as `repairs`. */
 export const elastic = 10
-/** Topics that are acknowledged by the object store, and the metadata's log there. */
+/**
+ * Diskless topics, whose writes are acknowledged once the object store has them, and the metadata log in the object
+ * store.
+ */
 export const diskless = 11
-/** Group configs, and the records of consumer, share and streams groups, which earlier programs would drop. */
+/** Group configs, and the records of consumer, share and streams groups, which earlier releases would drop. */
 export const queues = 12
-/** A node takes forwarded requests (`broker/relay/`). It is enough that nodes register this level. */
+/**
+ * A node accepts forwarded requests (`broker/relay/`). It is enough that nodes register this level; it need not be
+ * finalized.
+ */
 export const forwarding = 13
-/** Replicas that a disk brings back when it rejoins. */
+/** Replicas that a disk brings back when it rejoins the cluster. */
 export const rejoins = 13
 /** A drain may leave fewer nodes than an internal topic has replicas: the controller then lowers its replication factor. */
 export const shrinking = 13
 export const offsetsTopicName = '__consumer_offsets'
-/** No transaction begins before this topic is there. */
+/** No transaction can begin before this topic exists. */
 export const transactionTopicName = '__transaction_state'
-/** The highest level of which this program knows every command. */
+/** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = forwarding
 
-/** What a program says that meets metadata of a newer one; `what` is its beginning. */
+/** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {
   const known = `this program knows feature levels up to ${newestFeatureLevel}`
   return new TidelogError(
@@ -107,39 +120,47 @@ const envelope = message({
   name: 'Command',
   ...onDisk,
   versions: [0, 0],
-  /** The request id makes a retry after an unknown outcome harmless: it gets the outcome of the first. */
+  /**
+   * The request id makes a retry after an unknown outcome harmless: the retry gets the outcome of the first attempt.
+   */
   body: {
     type: int8,
     version: int16,
     requestId: uuid,
     body: bytes,
     level: tagged(0, 0, int16, firstFeatureLevel),
-    /** The proposer's `Metadata.applied` when it first asked; -1 where it cannot say. */
+    /** The proposer's `Metadata.applied` when it first proposed the command, or -1 if unknown. */
     seen: tagged(1, 0, int64, -1),
   },
 })
 
-/** A row of the table; `version` is that of the body, the older ones are still read. `level` is the feature level it needs. */
+/**
+ * Defines one command. `version` is the newest version of the body, and older versions are still read. `level` is the
+ * feature level that the command needs.
+ */
 function row<const T extends Table>(type: number, name: string, body: T, version = 0, level = firstFeatureLevel) {
   return { type, level, table: message({ name, ...onDisk, versions: [0, version], body }) }
 }
 
-/** From `partition` on, `count` partitions. */
+/** Each entry applies to `count` consecutive partitions, starting at `partition`. */
 const placements = array(struct({ partition: int32, count: withDefault(int32, 1), next: placement }))
 
 const partition = { topicId: uuid, partition: int32 }
-/** `version` is the partition's that the proposer saw. */
+/** `version` is the partition's version that the proposer saw. */
 const versioned = { ...partition, version: int64 }
-/** Of a segment that is sealed: its first bytes to its last. */
+/** The end offset, size, maximum timestamp and checksum of a whole sealed segment. */
 const sealed = { end: offset, bytes: int64, maxTimestamp: int64, checksum: uint32 }
 
-/** What surviving nodes hold of segments that have lost replicas. */
+/** The parts of segments that surviving nodes still hold after replicas were lost. */
 const remnants = array(struct({ segment: segmentId, end: offset, bytes: int64, nodes: array(nodeId) }))
 
-/** What a node says when it starts: which incarnation it last confirmed, which it last tried, and which it wants. */
+/**
+ * The fields with which a starting node registers: the incarnation that it last confirmed, the one that it last
+ * attempted, and the one that it requests now.
+ */
 const boot = { nodeId, diskId, confirmed: int64, attempted: int64, incarnation: int64 }
 
-/** Numbers are for ever. */
+/** The type numbers are stored on disk, so they must never change or be reused. */
 export const commandTables = {
   registerNode: row(
     1,
@@ -148,11 +169,11 @@ export const commandTables = {
       ...boot,
       rack: since(1, string, ''),
       addresses: since(1, array(nodeAddress), []),
-      /** The life before this one ended in order. */
+      /** Whether the node's previous incarnation shut down gracefully. */
       wasClean: since(1, bool, false),
-      /** The newest feature level that the node's program knows. */
+      /** The newest feature level that the node's release supports. */
       featureLevel: since(1, int16, firstFeatureLevel),
-      /** It goes on in the open segments of which its disk has the only copy. */
+      /** Whether the node resumes the open segments of which its disk has the only replica. */
       resumes: since(2, bool, false),
     },
     2,
@@ -174,11 +195,11 @@ export const commandTables = {
     },
     2,
   ),
-  /** Frees the topic's name; its files go afterwards. */
+  /** Frees the topic's name. Its files are deleted afterwards. */
   deleteTopic: row(3, 'DeleteTopic', { topicId: uuid }),
-  /** The files of a deleted topic are gone. */
+  /** Forgets a deleted topic once its files have been deleted. */
   purgeTopic: row(4, 'PurgeTopic', { topicId: uuid }),
-  /** How a node by itself ended a segment before there were clusters; it is still read, and no longer written. */
+  /** How a standalone broker rolled a segment before tidelog had clusters. It is still read, but no longer written. */
   rollOneCopy: row(5, 'RollOneCopy', {
     ...versioned,
     end: offset,
@@ -187,14 +208,14 @@ export const commandTables = {
     writer: nodeId,
     nowMs: int64,
   }),
-  /** Moves the log start; sealed segments wholly below it are to be deleted. */
+  /** Advances the log start offset. Sealed segments wholly below it are marked for deletion. */
   advanceStart: row(6, 'AdvanceStart', { ...versioned, offset }),
-  /** The files of the oldest segments, all to be deleted, are gone. */
+  /** Removes the oldest segments, all marked for deletion, from the chain once their files have been deleted. */
   dropSegments: row(7, 'DropSegments', { ...versioned, through: segmentId }),
-  /** Takes the next block of producer ids. */
+  /** Allocates the next block of producer ids. */
   allocateProducerIds: row(8, 'AllocateProducerIds', { nodeId, count: int32 }),
 
-  /** The writer ends its segment and opens the next. */
+  /** A roll: the writer seals its segment and opens the next. */
   sealAndOpen: row(9, 'SealAndOpen', {
     ...partition,
     segment: segmentId,
@@ -205,9 +226,9 @@ export const commandTables = {
     next: placement,
     nowMs: int64,
   }),
-  /** From here on the segment's writer, and recoverers before this one, cannot seal it. */
+  /** Starts a recovery. From then on, neither the segment's writer nor an earlier recoverer can seal it. */
   beginRecovery: row(10, 'BeginRecovery', { ...partition, segment: segmentId, epoch: int64, recoverer: nodeId }),
-  /** The recoverer ends the segment of a writer that is gone, and opens the next. */
+  /** The recoverer seals the segment of a failed writer and opens the next. */
   completeRecovery: row(11, 'CompleteRecovery', {
     ...partition,
     segment: segmentId,
@@ -217,15 +238,15 @@ export const commandTables = {
     next: placement,
     nowMs: int64,
   }),
-  /** A sealed segment has another complete copy. */
+  /** Records another complete replica of a sealed segment. */
   addReplica: row(12, 'AddReplica', { ...partition, segment: segmentId, replica }),
-  /** A copy is given up by its node, or lost. */
+  /** Removes a replica that its node has given up or lost. */
   removeReplica: row(13, 'RemoveReplica', { ...partition, segment: segmentId, nodeId }),
-  /** A copy more than the topic wants is given up. */
+  /** Removes a replica that exceeds the replication factor. */
   removeSurplus: row(14, 'RemoveSurplus', { ...versioned, segment: segmentId, nodeId }),
-  /** Opens the first segment where none could be when the topic was made. */
+  /** Opens the first segment of a partition that could not be placed when its topic was created. */
   openFirst: row(15, 'OpenFirst', { ...versioned, next: placement, nowMs: int64 }),
-  /** Compaction: one segment for a run of sealed ones. */
+  /** Compaction: replaces consecutive sealed segments with one. */
   replaceSealed: row(
     16,
     'ReplaceSealed',
@@ -238,32 +259,32 @@ export const commandTables = {
         checksum: uint32,
         replicas: array(replica),
         archive: essential(since(1, array(archivedRange), [])),
-        /** One that `takeSegmentId` gave; 0: the next one. */
+        /** An id from `takeSegmentId`, or 0 for the next free id. */
         id: essential(since(2, segmentId, 0 as never)),
       }),
     },
     2,
   ),
   /**
-   * What the archive has of a segment: ranges from its base on, one behind the other, and never less than before. Version 0, which
-   * allowed for gaps, was never proposed.
+   * Records a segment's uploaded ranges. They are consecutive, start at its base offset, and never cover less than
+   * before. Version 0, which allowed gaps, was never proposed.
    */
   setArchived: row(17, 'SetArchived', { ...versioned, segment: segmentId, archive: array(archivedRange) }, 1, archives),
 
-  /** A topic's configs, whole, and what they say about replication. */
+  /** Replaces all of a topic's configs, and the replication settings derived from them. */
   configureTopic: row(18, 'ConfigureTopic', {
     topicId: uuid,
     version: int64,
     configs: topicConfigs,
     replication: replicationConfig,
   }),
-  /** A node's lease is over, or it has come back within the same life. */
+  /** Marks a node as down because its lease expired, or as up again within the same incarnation. */
   setNodeUp: row(19, 'SetNodeUp', { nodeId, incarnation: int64, isUp: bool }),
-  /** A node leaves for good. */
+  /** Removes a node permanently. */
   removeNode: row(20, 'RemoveNode', { nodeId, incarnation: int64 }),
-  /** From here on commands of this level may come. */
+  /** Finalizes a feature level. Commands of that level may be proposed from then on. */
   setFeatureLevel: row(21, 'SetFeatureLevel', { level: int16 }),
-  /** A topic grows to `total` partitions; `version` is the topic's. */
+  /** Grows a topic to `total` partitions. `version` is the topic's version. */
   createPartitions: row(
     22,
     'CreatePartitions',
@@ -278,21 +299,21 @@ export const commandTables = {
     1,
     growingTopics,
   ),
-  /** What a segment comes to that was sealed without its checksum. */
+  /** Records the checksum of a segment that was sealed without one. */
   setChecksum: row(23, 'SetChecksum', { ...partition, segment: segmentId, checksum: uint32 }, 0, namedCopies),
-  /** Partitions are to have their copies on other nodes; those without nodes go back to where they are coming from. */
+  /** Reassigns partitions to other nodes. An entry without nodes cancels that partition's reassignment in progress. */
   assignReplicas: row(24, 'AssignReplicas', { topicId: uuid, version: int64, assignments }, 0, assignedReplicas),
-  /** Local retention: no node has to keep a segment that is archived whole. */
+  /** Local retention: removes the replicas of a segment that is fully uploaded. */
   releaseCopies: row(25, 'ReleaseCopies', { ...versioned, segment: segmentId }, 0, archives),
-  /** Condemned objects are deleted. */
+  /** Forgets condemned objects after they have been deleted from the object store. */
   forgetObjects: row(26, 'ForgetObjects', { keys: array(string) }, 0, archives),
-  /** Where the archive is, and which of the cluster's eras this is. `skippedIds` is what came before `beginLife`: it is still read. */
+  /** Records the object store's URL and the cluster's era. `skippedIds` predates `beginLife` and is only still read. */
   setStore: row(27, 'SetStore', { url: string, era: int64, skippedIds: withDefault(int64, 0) }, 0, archives),
-  /** Takes the next segment id, for files that are written before the chain has their segment. */
+  /** Reserves the next segment id, for files that are written before their segment is in the chain. */
   takeSegmentId: row(28, 'TakeSegmentId', {}, 0, compaction),
   /**
-   * Credentials come and go; a user is there as long as he has some. `isFirst`: only where that user is not there yet, and as a
-   * super user.
+   * Adds and removes SCRAM credentials. A user exists as long as it has any. With `isFirst`, the user is added only if
+   * it does not exist yet, and becomes a super user.
    */
   changeUsers: row(
     29,
@@ -305,7 +326,7 @@ export const commandTables = {
     0,
     security,
   ),
-  /** Rules go and come; the outcome is how many of these were there, and were not. */
+  /** Removes and adds ACLs. The outcome counts the removals that existed and the additions that did not. */
   changeAcls: row(30, 'ChangeAcls', { removals: array(acl), additions: array(acl) }, 0, security),
   changeQuotas: row(
     31,
@@ -315,20 +336,25 @@ export const commandTables = {
     security,
   ),
   /**
-   * The cluster goes on from an older state (`lives.ts`): ids go on so much higher, and partitions have `leaderEpoch` at least. `from`: the
-   * era that the proposer saw, so that of several nodes which begin one life the first does.
+   * Begins a new cluster generation from an older state (`lives.ts`). The id counters advance by `skippedIds`, and
+   * every partition's leader epoch rises to at least `leaderEpoch`. `from` is the era that the proposer saw, so if
+   * several nodes propose the same generation, only the first takes effect.
    */
   beginLife: row(32, 'BeginLife', { from: int64, era: int64, skippedIds: int64, leaderEpoch: int32 }, 0, lives),
-  /** The archive has a sealed segment no more: nodes have copies enough. */
+  /** Forgets a sealed segment's uploaded ranges, once it has enough local replicas. */
   forgetArchive: row(33, 'ForgetArchive', { ...versioned, segment: segmentId }, 0, untiering),
   /** An operator accepts the loss of sealed segments that have no replica left. */
   giveUpSegments: row(34, 'GiveUpSegments', { ...partition, segments: array(segmentId), areCorrupt: bool }, 0, repairs),
   /**
-   * Raises the level although these nodes, which are down, do not know it. It is of the first level so that an older program stops at
-   * it, and does not refuse what the others apply.
+   * Raises the feature level although the nodes in `passedOver`, which are down, do not support it. The command itself
+   * belongs to the first level, so that an older release stops at it instead of refusing a command that the other nodes
+   * apply.
    */
   forceFeatureLevel: row(35, 'ForceFeatureLevel', { level: int16, passedOver: array(nodeId) }),
-  /** The majority is lost for good (`losses.ts`). It raises the level to 10 itself, and is of the first level for the same reason. */
+  /**
+   * Recovers from the permanent loss of a majority (`losses.ts`). It raises the feature level to 10 itself, and belongs
+   * to the first level for the same reason as `forceFeatureLevel`.
+   */
   recoverCluster: row(36, 'RecoverCluster', {
     survivors: array(replica),
     partitions: array(struct({ ...partition, remnants })),
@@ -336,7 +362,7 @@ export const commandTables = {
     leaderEpoch: int32,
     nowMs: int64,
   }),
-  /** One partition goes on with what these nodes hold of it. */
+  /** Continues one partition with the records that the surviving nodes hold. */
   recoverPartition: row(
     37,
     'RecoverPartition',
@@ -344,7 +370,7 @@ export const commandTables = {
     0,
     repairs,
   ),
-  /** A replica that counts as complete came out of a backup, and ends here. */
+  /** Reports that a replica which counts as complete was restored from a backup and only reaches `end`. */
   shortenReplica: row(
     38,
     'ShortenReplica',
@@ -352,9 +378,15 @@ export const commandTables = {
     0,
     repairs,
   ),
-  /** A node has found its replica of a sealed segment corrupt: it stays a replica, and is not complete until `addReplica`. */
+  /**
+   * A node has found its replica of a sealed segment corrupt. The replica stays listed, but is not complete until
+   * `addReplica`.
+   */
   markIncomplete: row(39, 'MarkIncomplete', { ...partition, segment: segmentId, replica }, 0, repairs),
-  /** All dynamic broker configs of one scope: a node's id, or -1 for the cluster. `version` is that of all scopes together. */
+  /**
+   * Replaces all dynamic broker configs of one scope: a node id, or -1 for the cluster. `version` is the one version
+   * that all scopes share.
+   */
   configureBrokers: row(
     40,
     'ConfigureBrokers',
@@ -362,9 +394,12 @@ export const commandTables = {
     0,
     dynamicConfigs,
   ),
-  /** Gives a joining node's disk its id: `wanted`, or a new one for -1. `known`: the addresses that the proposer has. */
+  /**
+   * Assigns a node id to a joining node's disk: `wanted`, or a new id if that is -1. `known` lists the peer addresses
+   * that the proposer has.
+   */
   takeNodeId: row(41, 'TakeNodeId', { diskId, wanted: nodeId, known: array(peerAddress) }, 0, elastic),
-  /** Where other nodes reach a node. */
+  /** Records the address at which other nodes reach a node. */
   setPeerAddress: row(42, 'SetPeerAddress', { nodeId, incarnation: int64, host: string, port: int32 }, 0, elastic),
   /** A step of a node's departure (`departures.ts`). `state` is `active`, `draining`, `lost` or `removed`. */
   setNodeState: row(
@@ -374,7 +409,7 @@ export const commandTables = {
     0,
     elastic,
   ),
-  /** `registerNode` for a node that is only a broker, or only stores. */
+  /** Like `registerNode`, for a node that has only the broker role or only the storage role. */
   registerWithRole: row(
     52,
     'RegisterWithRole',
@@ -382,7 +417,10 @@ export const commandTables = {
     0,
     elastic,
   ),
-  /** What a takeover needs of a journal from now on (`journals.ts`); `version` is the journal's. The objects from `from` on are in `store`. */
+  /**
+   * Records which objects of a journal a takeover still needs (`journals.ts`). `version` is the journal's version. The
+   * objects numbered `from` and above are in `store`.
+   */
   trimJournal: row(
     60,
     'TrimJournal',
@@ -390,9 +428,15 @@ export const commandTables = {
     0,
     diskless,
   ),
-  /** The journal's writer cannot go on with it. A journal is also closed when its node is down or registers again. */
+  /**
+   * Closes a journal that its writer cannot continue. A journal is also closed when its node is marked down or
+   * registers again.
+   */
   closeJournal: row(61, 'CloseJournal', { journal: int64 }, 0, diskless),
-  /** What a takeover has found. `isCut`: records may be missing, and an operator has accepted that. `next` has one placement or none. */
+  /**
+   * Records the result of a journal takeover. `isCut` means that records may be missing and an operator has accepted
+   * that. `next` has one placement or none.
+   */
   takeIn: row(
     62,
     'TakeIn',
@@ -416,8 +460,9 @@ export const commandTables = {
     diskless,
   ),
   /**
-   * One segment for a run of sealed ones in the object store (`rewrites.ts`). It lies in `archive`, or on `replicas` where the topic has left
-   * the store. `cleanedTo` is -1 for a merge, which keeps every batch. `id`: one that `takeSegmentId` gave, or 0 for the next one.
+   * Replaces consecutive sealed segments in the object store with one (`rewrites.ts`). The new segment is in `archive`,
+   * or on `replicas` if the topic has left tiered storage. `cleanedTo` is -1 for a merge, which keeps every batch. `id`
+   * is an id from `takeSegmentId`, or 0 for the next free id.
    */
   rewriteSealed: row(
     75,
@@ -437,9 +482,12 @@ export const commandTables = {
     0,
     diskless,
   ),
-  /** No partition of the topic is assigned to nodes any more; `version` is the topic's. */
+  /** Removes the replica assignments of all partitions of a topic. `version` is the topic's version. */
   unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
-  /** All configs of one group; `version` is the group's. A group without configs gets none if `groupsMax` groups have some. */
+  /**
+   * Replaces all configs of one group. `version` is the group's version. A group that has no configs yet is refused if
+   * `groupsMax` groups already have some.
+   */
   configureGroup: row(
     90,
     'ConfigureGroup',
@@ -447,16 +495,16 @@ export const commandTables = {
     0,
     queues,
   ),
-  /** A disk that has rejoined holds a segment up to `end`, and no other disk does. */
+  /** Takes back a segment that a rejoined disk holds up to `end` and that no other disk has. */
   takeBack: row(100, 'TakeBack', { ...partition, segment: segmentId, replica, end: offset, bytes: int64 }, 0, rejoins),
 } as const
 
 type Tables = typeof commandTables
 export type CommandName = keyof Tables
-/** What is proposed: a field that has a default may be left out. */
+/** A command as it is proposed. Fields with a default may be left out. */
 export type Command = { [Name in CommandName]: { readonly do: Name } & Draft<Tables[Name]['table']> }[CommandName]
 export type CommandOf<Name extends CommandName> = Extract<Command, { readonly do: Name }>
-/** What was read: every field is there. */
+/** A decoded command, in which every field is present. */
 export type ReadCommand = { [Name in CommandName]: { readonly do: Name } & Body<Tables[Name]['table']> }[CommandName]
 
 export interface DecodedCommand {
@@ -465,7 +513,7 @@ export interface DecodedCommand {
   readonly command: ReadCommand
 }
 
-/** A command that this program has no table for. */
+/** A command whose type or version this release does not know. */
 export interface UnknownCommand {
   readonly requestId: TopicId
   readonly seen: number
@@ -478,7 +526,10 @@ const namesByType = new Map<number, CommandName>(
   (Object.keys(commandTables) as CommandName[]).map(name => [commandTables[name].type, name]),
 )
 
-/** The feature level that a command needs: its row's, or a higher one for what only newer programs can read in it. */
+/**
+ * The feature level that a command needs: the level of its row, or a higher one if its content is only understood by
+ * newer releases.
+ */
 export function levelOf(command: Command): number {
   if ('replication' in command && command.replication?.flush === 'store') return diskless
   if (isTieredTable(command)) return diskless
@@ -487,7 +538,10 @@ export function levelOf(command: Command): number {
   return isArchivedWhole(command) ? archives : commandTables[command.do].level
 }
 
-/** Older programs would replace uploaded segments with compacted ones that they never upload. */
+/**
+ * Whether the command makes a topic both tiered and compacted. Older releases would replace uploaded segments with
+ * compacted ones that they never upload.
+ */
 function isTieredTable(command: Command): boolean {
   if (command.do !== 'createTopic' && command.do !== 'configureTopic') return false
   const configOf = (name: string) => command.configs?.find(one => one.name === name)?.value.toLowerCase() ?? ''
@@ -503,7 +557,10 @@ const isArchivedWhole = (command: Command) =>
 
 const hasOwnId = (command: Command) => command.do === 'replaceSealed' && (command.compacted?.id ?? 0) !== 0
 
-/** The newest version, but for what older programs can read as it is: they are there until its level is finalised. */
+/**
+ * The body version to encode. It is the newest, unless an older version can express the command: older releases may be
+ * in the cluster until the newer level is finalized.
+ */
 function versionOf(command: Command): number {
   const newest = commandTables[command.do].table.versions[1]
   switch (command.do) {
@@ -517,7 +574,7 @@ function versionOf(command: Command): number {
   }
 }
 
-/** `seen` is the proposer's `Metadata.applied` when it first asked for this: the same in every retry. */
+/** `seen` is the proposer's `Metadata.applied` when it first proposed the command. It is the same in every retry. */
 export function encodeCommand(command: Command, requestId: TopicId, seen = -1): Buffer {
   const { type, table } = commandTables[command.do]
   const version = versionOf(command)
@@ -525,7 +582,7 @@ export function encodeCommand(command: Command, requestId: TopicId, seen = -1): 
   return encodeRecord(envelope, { type, version, requestId, body, level: levelOf(command), seen })
 }
 
-/** Reads a command; throws a `ProtocolError` for what is none. */
+/** Decodes a command. Throws a `ProtocolError` if the bytes are malformed. */
 export function decodeCommand(encoded: Buffer): DecodedCommand | UnknownCommand {
   const { type, version, requestId, body, level, seen } = decodeRecord(envelope, encoded)
   const name = namesByType.get(type)
@@ -537,7 +594,7 @@ export function decodeCommand(encoded: Buffer): DecodedCommand | UnknownCommand 
   return { requestId, seen, command: { do: name, ...value } as ReadCommand }
 }
 
-/** A command of the chain core, with the time of whoever proposes it. */
+/** Converts a command of the chain core to a metadata command, adding the proposer's time. */
 export function fromChain(command: ChainCommand, nowMs: number): Command {
   const { partition: id, ...rest } = command
   return { ...rest, topicId: id.topicId, partition: id.index, nowMs } as Command

@@ -1,13 +1,18 @@
-/** Which node compacts a partition. Compaction reads and replaces replicas, so it runs where they are. */
+/**
+ * Chooses the node that compacts a partition. Compaction reads and replaces replicas, so it runs on a node that has
+ * them.
+ */
 import type { NodeId } from '../base/ids.ts'
 import { type Partition, writesToCache } from '../chain/segment.ts'
 import type { Metadata } from './metadata.ts'
 
 /**
- * The leader, if it has a replica. Else a live replica of the open segment, because it knows the producers and the open transactions:
- * the one that has to fetch the fewest sealed segments. Null where there is none.
+ * Returns the leader if it has a replica. Otherwise returns a live replica of the open segment, because such a node
+ * knows the producers and open transactions. Among those it picks the one that must fetch the fewest sealed segments.
+ * Returns null if there is none.
  *
- * Nodes may disagree for a moment. That costs work only: one new segment replaces the old ones, and the other is refused.
+ * Nodes may briefly disagree on the result. That only wastes work: one node's new segment replaces the old ones, and
+ * the other's is refused.
  */
 export function compactingNode({ nodes }: Pick<Metadata, 'nodes'>, { chain }: Partition): NodeId | null {
   const open = chain.at(-1)

@@ -4,7 +4,8 @@
  *     active ⇄ draining ──► removed        when other nodes have all that it holds
  *     any, while it is down ──► lost ──► removed
  *
- * The conditions are checked here, as the command is applied, so they also hold between two operators who act at the same time.
+ * The conditions are checked here, when the command is applied, so they also hold if two operators act at the same
+ * time.
  */
 import type { NodeId } from '../base/ids.ts'
 import { isStored, needsNoReplica, type Partition, type PartitionId, type Segment, unsealed } from '../chain/segment.ts'
@@ -20,7 +21,7 @@ import { noDisk } from './peer-records.ts'
 
 type Change = CommandOf<'setNodeState'>
 
-/** Items that a refusal names. */
+/** How many items an error message lists. */
 const namedMax = 5
 
 export function setNodeState(metadata: Metadata, change: Change): Outcome {
@@ -35,7 +36,10 @@ export function setNodeState(metadata: Metadata, change: Change): Outcome {
   return done()
 }
 
-/** Null if the command would be applied. A proposer asks first, so that a refusal does not raise the feature level to `level`. */
+/**
+ * Returns null if the command would be accepted. A proposer calls this first, so that it does not raise the feature
+ * level to `level` for a command that is then refused.
+ */
 export function whyNotState(
   metadata: Metadata,
   { nodeId, state, acceptsDataLoss }: Change,
@@ -67,10 +71,13 @@ export function whyNotState(
   }
 }
 
-/** An operator has removed it. `removedNodes` also has the nodes that are expected back after a restore. */
+/**
+ * Whether an operator has removed the node. `removedNodes` cannot tell, because it also has the nodes that are expected
+ * back after a restore.
+ */
 export const hasLeft = ({ departedNodes }: Metadata, nodeId: NodeId): boolean => departedNodes.has(nodeId)
 
-/** Rises when `cluster recover` gives up disks, and not when an operator removes a node. */
+/** Increases when `cluster recover` gives up disks, but not when an operator removes a node. */
 export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: Metadata): number => lostDisks.size - retiredDisks
 
 export const lowerFactorAdvice = 'add a node, or lower the replication factor'
@@ -95,7 +102,7 @@ function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId, level: number): 
   )
 }
 
-/** The replication factor of a stored topic holds only for segments from before it became one. */
+/** A diskless topic needs its replication factor only for segments from before it became diskless. */
 function nodesNeeded({ config, chain }: Partition): number {
   const isReplicated = (one: Segment) => one.state !== 'deleting' && !isStored(one) && !needsNoReplica(one)
   return config.flush !== 'store' || chain.some(isReplicated) ? config.replicas : 1
@@ -112,7 +119,7 @@ function whyNotExpendable(metadata: Metadata, nodeId: NodeId): Refused | null {
 export const someOf = (items: readonly string[]) =>
   `${items.slice(0, namedMax).join(', ')}${items.length > namedMax ? ` and ${items.length - namedMax} more` : ''}`
 
-/** Its disk never takes part again, whatever it holds. */
+/** Bars the node's disk from ever joining the cluster again, whatever it holds. */
 function retireDisk(metadata: Metadata, { diskId }: Node): void {
   if (diskId === noDisk || metadata.lostDisks.has(diskId)) return
   metadata.lostDisks.add(diskId)
@@ -120,8 +127,8 @@ function retireDisk(metadata: Metadata, { diskId }: Node): void {
 }
 
 /**
- * Gives up only segments of which no other disk has anything. An incomplete replica elsewhere may turn out to have it all, and
- * `cluster give-up` and `cluster recover --topic` deal with the rest.
+ * Marks a node as lost. Gives up only the segments of which no other disk has any part. An incomplete replica on
+ * another node may turn out to be complete, and `cluster give-up` and `cluster recover --topic` deal with the rest.
  */
 function lose(metadata: Metadata, nodeId: NodeId, node: Node, nowMs: number): void {
   const { nodes } = metadata
@@ -153,7 +160,10 @@ function withoutOpenSegment(
   return recovered.ok ? recovered.partition : partition
 }
 
-/** Takes a drained node's remaining replicas out of the records: they are surplus, deleted, or of segments in the object store. */
+/**
+ * Removes a drained node's remaining replicas from the metadata. They are surplus, being deleted, or belong to uploaded
+ * segments.
+ */
 export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
   const isNamed = ({ replicas }: Segment) => replicas.some(replica => replica.nodeId === nodeId)
   const without = (segment: Segment): Segment => ({
@@ -164,7 +174,7 @@ export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
   metadata.changeAllPartitions(partition => {
     if (!partition.chain.some(isNamed)) return partition
     const chain = partition.chain.map(segment => (isNamed(segment) ? without(segment) : segment))
-    // A deleted segment is forgotten with its last replica.
+    // A segment that is being deleted leaves the chain with its last replica.
     const first = chain.findIndex(({ state, replicas }) => state !== 'deleting' || replicas.length > 0)
     return withArrival({ ...partition, chain: chain.slice(Math.max(first, 0)) }, metadata)
   })
@@ -179,8 +189,9 @@ function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
 }
 
 /**
- * The substitute is a node that is up, on a rack that the partition lacks, with the fewest assigned replicas. Where no node is left for
- * it, the assignment stays until the node is removed, and is then dropped.
+ * Replaces a departing node in all assignments. The substitute is preferably up, in a rack that the partition lacks,
+ * and has the fewest assigned replicas. If there is no substitute, the assignment stays until the node is removed, and
+ * is then dropped.
  */
 function replaceInAssignments(metadata: Metadata, nodeId: NodeId): void {
   const { nodes, topics } = metadata

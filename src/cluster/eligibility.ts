@@ -1,6 +1,7 @@
 /**
- * Which work a node may be given, by its record. Placement, repair, the balancer and the choice of voters all ask here. Whether the
- * node is alive, or has free space, is a separate question. A node without a record gets no work.
+ * Which work a node may be given, according to its state and role in the metadata. Placement, repair, the balancer and
+ * the choice of voters all use these functions. Liveness and free disk space are separate questions. An unregistered
+ * node gets no work.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Node } from './metadata.ts'
@@ -9,22 +10,25 @@ type Known = Pick<Node, 'state' | 'role'> | undefined
 
 const isActive = (node: Known) => node?.state === 'active'
 
-/** Is offered to clients. */
+/** Whether the node is advertised to clients. */
 export const hasBrokerRole = (node: Pick<Node, 'role'> | undefined): boolean =>
   node !== undefined && node.role !== 'storage'
 
-/** Counts towards the replication factors that the cluster can have. */
+/** Whether the node counts towards the highest replication factor that the cluster supports. */
 export const hasStorageRole = (node: Pick<Node, 'role'> | undefined): boolean =>
   node !== undefined && node.role !== 'broker'
 
 export const storageNodeIds = (nodes: ReadonlyMap<NodeId, Pick<Node, 'role'>>): NodeId[] =>
   [...nodes.keys()].filter(nodeId => hasStorageRole(nodes.get(nodeId)))
 
-/** The most replicas that the cluster gives a topic by itself. More would hold up a drain. A state that is left out is `active`. */
+/**
+ * The number of active storage nodes, which is the most replicas that the cluster gives a topic automatically. More
+ * would block a drain. A missing `state` means `active`.
+ */
 export const stayingStorageCount = (nodes: readonly Partial<Pick<Node, 'state' | 'role'>>[]): number =>
   Math.max(1, nodes.filter(node => hasStorageRole(node) && (node.state ?? 'active') === 'active').length)
 
-/** May become the writer of a segment, and so a leader or a coordinator for clients. */
+/** Whether the node may become the writer of a segment, and so a leader or coordinator for clients. */
 export const mayWrite = (node: Known): boolean => isActive(node) && hasBrokerRole(node)
 
 /** May be given a new replica. */

@@ -1,13 +1,14 @@
 /**
- * Group configs in the metadata, so that every partition leader has them. The state machine only stores the text. The proposer has
- * validated it, and `config/group-configs.ts` says what it means. As in Kafka, configs are independent of whether their group exists.
+ * Group configs are kept in the metadata, so that every partition leader has them. The state machine only stores the
+ * text. The proposer has validated it, and `config/group-configs.ts` interprets it. As in Kafka, configs exist
+ * independently of their group.
  */
 import type { CommandOf } from './commands.ts'
 import { done, type Outcome, refused } from './outcome.ts'
 
-/** Never changed in place: a reader notices a change by the identity. */
+/** Never changed in place, so a reader detects a change by comparing object identity. */
 export interface GroupConfigRecord {
-  /** The number of the command that stored it; 0 for a group without configs. */
+  /** The sequence number of the command that stored the record. 0 for a group without configs. */
   readonly version: number
   readonly configs: ReadonlyMap<string, string>
 }
@@ -19,7 +20,7 @@ export class StoredGroupConfigs {
   readonly #account: (entry: string, sign: 1 | -1) => void
   #changes = 0
 
-  /** `account` is told of each record that is added (1) or removed (-1), for the checksum. */
+  /** `account` is called for each record that is added (1) or removed (-1), to update the metadata checksum. */
   constructor(account: (entry: string, sign: 1 | -1) => void) {
     this.#account = account
   }
@@ -29,7 +30,7 @@ export class StoredGroupConfigs {
     return this.#records
   }
 
-  /** Rises with every change of this object. It is not part of the replicated state. */
+  /** A counter that increases with every change of this object. It is not part of the replicated state. */
   get changes(): number {
     return this.#changes
   }
@@ -38,7 +39,7 @@ export class StoredGroupConfigs {
     return this.#records.get(groupId) ?? unconfigured
   }
 
-  /** `number`: that of this command among all that were applied. */
+  /** `number` is this command's sequence number among all applied commands. */
   configure({ groupId, version, configs, groupsMax }: CommandOf<'configureGroup'>, number: number): Outcome {
     const before = this.of(groupId)
     if (version !== before.version) return refused('STALE', `the group's configs are at version ${before.version}`)

@@ -1,4 +1,4 @@
-/** What the cluster would lack without one node: what a drain waits for, and what is lost if the node's disk is. */
+/** Computes which data depends on one node: what a drain must wait for, and what would be lost with the node's disk. */
 import type { NodeId, Offset } from '../base/ids.ts'
 import {
   archivedEnd,
@@ -22,37 +22,37 @@ export interface Pending {
   readonly topic: string
   readonly partition: PartitionId
   readonly segment: Segment
-  /** Nodes that stay and have all of it. */
+  /** The other active storage nodes that have a complete replica. */
   readonly holders: readonly NodeId[]
   readonly wanted: number
 }
 
 export interface Holdings {
-  /** Open segments that the node writes. */
+  /** The number of open segments that the node writes. */
   readonly writes: number
-  /** Open segments that it writes or has a replica of. */
+  /** The open segments that the node writes or has a replica of. */
   readonly open: readonly { readonly topic: string; readonly partition: PartitionId; readonly segment: Segment }[]
   readonly pending: readonly Pending[]
-  /** Sealed segments of topics with `tidelog.flush=store` whose records are only in the node's journal. */
+  /** The number of sealed diskless segments (`tidelog.flush=store`) whose records are only in the node's journal. */
   readonly inJournal: number
   readonly bytesToCopy: number
-  /** Of its segments that the object store has whole. */
+  /** The size of the node's segments that the object store has completely. */
   readonly bytesInStore: number
 }
 
-/** The segments that keep a node from being removed. */
+/** The number of segments that keep a node from being removed. */
 export const neededCount = ({ open, pending, inJournal }: Holdings): number => open.length + pending.length + inJournal
 
 const exists = (nodes: Nodes, { nodeId, diskId }: Replica) => nodes.get(nodeId)?.diskId === diskId
 
-/** Nodes other than `without` whose present disks have all of a sealed segment. */
+/** The nodes other than `without` whose current disks have a complete replica of a sealed segment. */
 export function otherHolders(nodes: Nodes, { replicas, complete }: Segment, without: NodeId): NodeId[] {
   return replicas
     .filter(replica => replica.nodeId !== without && complete?.includes(replica.nodeId) && exists(nodes, replica))
     .map(({ nodeId }) => nodeId)
 }
 
-/** Goes through all segments. An incomplete replica counts too: it may be all that is left. */
+/** Scans all segments. The node's incomplete replicas count too, because one may be all that is left of a segment. */
 export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holdings {
   const open: Holdings['open'][number][] = []
   const pending: Pending[] = []
@@ -99,7 +99,7 @@ export function dependsOn(nodes: Nodes, segment: Segment, nodeId: NodeId): boole
   return otherHolders(nodes, segment, nodeId).length === 0
 }
 
-/** Neighbouring segments are one range. */
+/** The offset ranges that may exist only on this node. Adjacent segments are merged into one range. */
 export function soleRanges({ topics, nodes }: Metadata, nodeId: NodeId): SoleRange[] {
   const rangesOf = (topic: string, partition: number, { chain }: Partition) => {
     const ranges: SoleRange[] = []

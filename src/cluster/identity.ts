@@ -1,7 +1,9 @@
 /**
- * Who a node is (docs/formats/identity.md): written at the first start, kept in the data directory. The incarnation counts
- * starts; `attempted` is stored before the node registers with it and `confirmed` afterwards, so that a crash between the two
- * locks nobody out, while an old copy of the directory is recognised.
+ * A node's identity file (docs/formats/identity.md), written to the data directory at the first start.
+ *
+ * The incarnation counts the node's starts. `attempted` is stored before the node registers with a new incarnation, and
+ * `confirmed` afterwards. A crash between the two therefore does not lock the node out, while an old copy of the
+ * directory is still recognized.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
@@ -12,19 +14,19 @@ import { type Body, bool, int64, message, tagged, uuid } from '../wire/messages/
 import { onDisk } from '../wire/on-disk.ts'
 import { diskId, nodeId } from './record-tables.ts'
 
-/** Of `newLife`: there is none to begin. */
+/** A value of `newLife`: no new cluster generation is pending. */
 export const goesOn = -1
-/** Of `newLife`: one for which nobody has claimed an era. */
+/** A value of `newLife`: a new cluster generation is pending, and no era has been claimed for it. */
 export const sameEra = 0
-/** Of `segmentIdBefore`: nobody has looked yet. */
+/** A value of `segmentIdBefore`: not recorded yet. */
 const unknownId = -1
 
-/** Of `journalDiskId`: it is `diskId`. */
+/** A value of `journalDiskId`: the same as `diskId`. */
 const sameDisk = '0'.repeat(32) as DiskId
 
-/** Of `statelessEra`: the directory of an ordinary node. */
+/** A value of `statelessEra`: the directory belongs to an ordinary node. */
 export const notStateless = 0
-/** Of `statelessEra`: the directory is being emptied. */
+/** A value of `statelessEra`: the directory is being emptied. */
 export const discardedEra = -1
 
 export const identityTable = message({
@@ -32,7 +34,7 @@ export const identityTable = message({
   ...onDisk,
   versions: [0, 0],
   body: {
-    /** Rises with every save; of the two copies the newer counts. */
+    /** Increases with every save. Of the file's two slots, the one with the higher value is current. */
     generation: int64,
     clusterId: uuid,
     nodeId,
@@ -40,33 +42,45 @@ export const identityTable = message({
     confirmed: int64,
     attempted: int64,
     /**
-     * The cluster was there before this node was. As long as it knows no members of Raft's group it waits to be let in; any other
-     * node begins as a group of one.
+     * Whether the node joins a cluster that already existed. Until it knows the Raft membership, it waits to be added.
+     * Any other node starts as a Raft group of one.
      */
     isGuest: tagged(0, 0, bool, false),
-    /** The last life ended in order: the disk has all that it ever acknowledged. */
+    /** Whether the previous incarnation shut down gracefully, so that the disk has everything it acknowledged. */
     wasStopped: tagged(1, 0, bool, false),
-    /** A later life of this directory was found in the object store: it leaves that alone until somebody accepts the loss. */
+    /**
+     * Whether a later cluster generation was found in the object store. The node then does not touch the store until an
+     * operator accepts the data loss.
+     */
     isOlder: tagged(2, 0, bool, false),
-    /** The directory is an older state of its cluster: the next start begins a new life of it (`lives.ts`), in this era; -1: it goes on. */
+    /**
+     * If the directory holds an older state of its cluster, the era in which the next start begins a new generation
+     * (`lives.ts`). Otherwise -1.
+     */
     newLife: tagged(3, 0, int64, goesOn),
     /**
-     * The next id of a segment as this disk knew it when it was to begin a new life, and had not heard anything of it. Noted at the first
-     * start: later ones may know of the life that somebody has begun.
+     * The next segment id that this disk knew before it learned anything of the pending generation. Recorded at the
+     * first start, because later starts may already know of a generation that another node has begun.
      */
     segmentIdBefore: tagged(4, 0, int64, unknownId),
-    /** The cluster refused the last start, so `tidelog rejoin` may make this a new disk. */
+    /** Whether the cluster refused the last start. `tidelog rejoin` may then turn the directory into a new disk. */
     wasRefused: tagged(5, 0, bool, false),
-    /** The directory lacks writes that the node had confirmed to others. The node does not start on it as this disk. */
+    /**
+     * Whether the directory lacks writes that the node had acknowledged to other nodes. The node then refuses to start
+     * under this disk id.
+     */
     hasLostState: tagged(6, 0, bool, false),
     /** After a rejoin, the disk id that the journal's files still carry. */
     journalDiskId: tagged(7, 0, diskId, sameDisk),
     /**
-     * After a rejoin, until the cluster has taken back what only this directory has; else -1. The directory has every record that this
-     * incarnation of the old disk, or an earlier one, acknowledged.
+     * After a rejoin, an incarnation of the old disk: the directory has every record that this or an earlier
+     * incarnation acknowledged. Reset to -1 once the cluster has taken back the records that only this directory has.
      */
     takesBack: tagged(8, 0, int64, -1),
-    /** The era in which a stateless node got this directory. It is emptied when the object store has a later one. */
+    /**
+     * The era in which a stateless node got this directory. The directory is emptied if the object store has a later
+     * era.
+     */
     statelessEra: tagged(14, 0, int64, notStateless),
   },
 })
@@ -76,7 +90,7 @@ export type NodeIdentity = Body<typeof identityTable>
 const path = 'identity'
 const slotBytes = 512
 
-/** Null at the first start. */
+/** Returns null at the first start. */
 export async function loadIdentity(disk: Disk): Promise<NodeIdentity | null> {
   const bytes = await readWholeFile(disk, path)
   if (bytes === null) return null
@@ -90,8 +104,8 @@ export async function loadIdentity(disk: Disk): Promise<NodeIdentity | null> {
 }
 
 /**
- * Saves over the older of the two copies. Nothing is allocated, so that a node starts on a full disk; a copy is a sector, and
- * the other one is whole whatever becomes of this.
+ * Overwrites the older of the file's two slots. This allocates no disk space, so a node can start on a full disk. Each
+ * slot is one sector, so the other slot stays intact even if this write is torn.
  */
 export async function saveIdentity(disk: Disk, identity: NodeIdentity): Promise<NodeIdentity> {
   const saved = { ...identity, generation: identity.generation + 1 }
@@ -103,7 +117,8 @@ export async function saveIdentity(disk: Disk, identity: NodeIdentity): Promise<
       await file.write([slot], (saved.generation % 2) * slotBytes)
       await syncFile(file, path)
     } catch (error) {
-      // Whoever tries again gets another descriptor: this one would say that all is well.
+      // Close the file so that a retry opens a new descriptor. After a failed fsync, this one would wrongly report
+      // success.
       await file.close().catch(() => {})
       throw error
     }
@@ -135,18 +150,18 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
 /** A node has registered from this directory. A restore from the store confirms a start too, but saves the identity only once. */
 export const hasRun = ({ confirmed, generation }: NodeIdentity): boolean => confirmed > 0 && generation > 1
 
-/** The cluster has not accepted the new disk yet. */
+/** Whether the directory is rejoining and the cluster has not accepted its new disk id yet. */
 export const isRejoining = ({ takesBack, confirmed }: NodeIdentity): boolean => takesBack >= 0 && confirmed === 0
 
 export const journalDiskOf = ({ diskId, journalDiskId }: NodeIdentity): DiskId =>
   journalDiskId === sameDisk ? diskId : journalDiskId
 
-/** Changes an identity whose cluster goes on in the life that there is. */
+/** The identity fields for a node that continues in the current cluster generation. */
 export const inLife = { newLife: goesOn, segmentIdBefore: unknownId }
-/** Changes that of a directory which is an older state of its cluster. */
+/** The identity fields for a directory that holds an older state of its cluster, and so must begin a new generation. */
 export const ofOlderState = { newLife: sameEra, segmentIdBefore: unknownId }
 
-/** 128 random bits; never all zeros, which stands for none. */
+/** 128 random bits, but never all zeros, which means "no id". */
 export function randomId(random: Random): TopicId {
   const bytes = random.bytes(16)
   bytes[0] = (bytes[0] as number) | 1

@@ -1,4 +1,7 @@
-/** The commands that trim, close and take in a journal, and what follows for journals from every other command. */
+/**
+ * The commands that trim, close and take in a journal in the object store, and the effects of all other commands on
+ * journals.
+ */
 import type { Offset } from '../base/ids.ts'
 import {
   archivedEnd,
@@ -17,10 +20,10 @@ import type { Metadata } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { changeContext } from './topic-changes.ts'
 
-/** So a takeover gives a segment a bounded number of ranges. */
+/** Bounds the number of ranges that a takeover gives a segment. */
 export const sharedObjectsMax = 64
 
-/** Refused once the journal is closed: a takeover may be reading what the trim would let go. */
+/** Refused once the journal is closed, because a takeover may be reading the objects that the trim would delete. */
 export function trimJournal(
   { journals }: Metadata,
   { journal: id, version, from, shared, store }: CommandOf<'trimJournal'>,
@@ -34,7 +37,10 @@ export function trimJournal(
   return done()
 }
 
-/** Its open segments take no more commands of their writer, and no cache copy is trusted any more. */
+/**
+ * Closes a journal. Its open segments accept no more commands from their writer, and its cache copies are no longer
+ * trusted.
+ */
 export function closeJournal(metadata: Metadata, id: number): Outcome {
   const journal = metadata.journals.records.get(id)
   if (journal?.state !== 'open') return done()
@@ -53,8 +59,9 @@ export function closeJournal(metadata: Metadata, id: number): Outcome {
 type Taken = CommandOf<'takeIn'>['segments'][number]
 
 /**
- * Segments of a closed journal get their ends and ranges. Those that were taken in or deleted meanwhile are passed over, and the outcome is the
- * number of the others. Where a placement is missing or stale, the controller opens the next segment.
+ * Gives the segments of a closed journal their end offsets and uploaded ranges. Segments that were already taken in or
+ * deleted are skipped, and the outcome counts the others. If a placement is missing or stale, the controller opens the
+ * next segment later.
  */
 export function takeIn(metadata: Metadata, { journal, segments, nowMs }: CommandOf<'takeIn'>): Outcome {
   const state = metadata.journals.records.get(journal)?.state
@@ -88,7 +95,7 @@ function withTaken(partition: Partition, segment: Segment, taken: Taken): Partit
   const sealReason = isCut ? 'forced recovery' : 'recovery'
   const sealed: Segment =
     segment.end === null ? { ...segment, state: 'sealed', end, bytes, maxTimestamp, checksum, sealReason } : segment
-  // What its writer had begun to upload is replaced.
+  // Replace any ranges that the old writer had already uploaded.
   const archived = withArchive({ ...withoutCache(sealed), archive: [] }, archive)
   if ('ok' in archived) return archived
   const isShort = end < (segment.end ?? partition.logStartOffset)
@@ -99,7 +106,10 @@ function withTaken(partition: Partition, segment: Segment, taken: Taken): Partit
 
 const withoutCache = (segment: Segment): Segment => ({ ...segment, replicas: [], complete: [] })
 
-/** After every command: journals begin, are closed when their writer is gone, and have their objects condemned. */
+/**
+ * Runs after every successful command. Creates records for new journals, closes those whose writer is gone, and
+ * condemns objects that are no longer needed.
+ */
 export function followJournals(metadata: Metadata): void {
   const { journals } = metadata
   if (journals.isEmpty) return
@@ -111,14 +121,14 @@ export function followJournals(metadata: Metadata): void {
   for (const journal of journals.records.values()) {
     if (journal.state === 'open' && !hasWriter(metadata, journal)) closeJournal(metadata, journal.id)
   }
-  // This command is counted when it is done.
+  // `metadata.applied` does not include the current command yet.
   const applied = metadata.applied + 1
   for (const journal of journals.records.values()) {
     const { id, state } = journal
     if (state === 'open' || journals.pendingCount(id) > 0) continue
     if (state === 'closed') {
       journals.records.set(id, { ...journal, state: 'taken in', shared: [] })
-      // Also where it ended on a volume: it may have been in the object store before.
+      // Condemn the folder even if the journal ended on a volume, because it may have been in the object store before.
       metadata.condemn(folderOfJournal(id), applied)
     }
     if (journals.isUsed(id)) continue
@@ -132,7 +142,7 @@ function hasWriter({ nodes }: Metadata, { nodeId, incarnation }: Journal): boole
   return node?.isUp === true && node.incarnation === incarnation
 }
 
-/** Changes of many partitions, made together or not at all. */
+/** Collects changes of many partitions, so that they are applied together or not at all. */
 class PartitionChanges {
   readonly #metadata: Metadata
   readonly #changed = new Map<PartitionKey, { readonly id: PartitionId; readonly partition: Partition }>()

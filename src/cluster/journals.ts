@@ -1,6 +1,7 @@
 /**
- * The journals in the object store, as the metadata knows them (docs/internals/diskless.md). A journal belongs to one incarnation of a node,
- * and begins with the first stored segment that is opened there. It takes that segment's id, so no cluster generation reuses it.
+ * The metadata records of the journals in the object store (docs/internals/diskless.md). A journal belongs to one
+ * incarnation of a node, and begins with the first diskless segment that this incarnation opens. It takes that
+ * segment's id, so no cluster generation reuses it.
  *
  *     open ──(its writer is gone, or closeJournal)──► closed ──(takeIn)──► taken in ──(no range is in its shared objects)──► gone
  *
@@ -16,14 +17,20 @@ export interface Journal {
   readonly id: number
   readonly nodeId: NodeId
   readonly incarnation: number
-  /** The id of the volume that has its numbered objects; empty for the cluster's object store, which always has the shared objects. */
+  /**
+   * The id of the volume that holds the journal's numbered objects, or empty for the cluster's object store. Shared
+   * objects are always in the object store.
+   */
   readonly store: string
   readonly state: JournalState
   /** Rises with every trim. */
   readonly version: number
   /** The first numbered object that a takeover needs. */
   readonly from: number
-  /** The shared objects that a takeover needs, the oldest first. They have the records from before `from`. */
+  /**
+   * The shared objects that a takeover needs, oldest first. They hold the records of the numbered objects before
+   * `from`.
+   */
   readonly shared: readonly string[]
 }
 
@@ -34,13 +41,13 @@ export interface JournalSegment {
 
 interface Uses {
   readonly segments: Map<SegmentId, JournalSegment>
-  /** How many of them have records that only the journal has. */
+  /** How many of the segments have records that exist only in the journal. */
   pending: number
 }
 
 export class Journals {
   readonly records = new Map<number, Journal>()
-  /** Derived from the chains. */
+  /** The segments that use each journal. Derived from the chains. */
   readonly #uses = new Map<number, Uses>()
 
   /** The journal that this incarnation of the node writes to. */
@@ -51,12 +58,14 @@ export class Journals {
     return undefined
   }
 
-  /** Segments that need the journal or its shared objects, or that have a cache copy at its writer; the oldest first. */
+  /**
+   * The segments that need the journal or its shared objects, or that have a cache copy on its writer, oldest first.
+   */
   segmentsOf(id: number): JournalSegment[] {
     return [...(this.#uses.get(id)?.segments.values() ?? [])].sort((a, b) => a.segment.id - b.segment.id)
   }
 
-  /** Undefined where the segment is gone, or needs nothing of the journal any more. */
+  /** Returns undefined if the segment is gone or no longer needs the journal. */
   segment(id: number, segment: SegmentId): JournalSegment | undefined {
     return this.#uses.get(id)?.segments.get(segment)
   }
@@ -69,7 +78,7 @@ export class Journals {
     return this.#uses.get(id)?.pending ?? 0
   }
 
-  /** Ids that segments name and that have no record yet. */
+  /** The journal ids that segments refer to and that have no record yet. */
   unrecorded(): number[] {
     return [...this.#uses.keys()].filter(id => !this.records.has(id)).sort((a, b) => a - b)
   }
@@ -105,5 +114,5 @@ export class Journals {
   }
 }
 
-/** As the list of condemned objects names them. */
+/** The key prefix of a journal's numbered objects, as it appears in the list of condemned objects. */
 export const folderOfJournal = (id: number): string => `j/${id}/`

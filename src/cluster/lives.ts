@@ -1,14 +1,16 @@
 /**
- * A cluster begins a new life when it goes on from an older state of itself: restored from its store, taken over from whoever restored it,
- * or put back from a backup. Between that state and now another life has given numbers out, and clients and disks remember them. So a new
- * life gives none of them again, whatever it is made from:
+ * Cluster generations (called `life` in identifiers). A cluster begins a new generation when it continues from an older
+ * state of itself: after a restore from its object store, a takeover from the cluster that restored it, or a restore
+ * from a backup. The abandoned generation has issued ids and epochs since that state, and clients and disks remember
+ * them. So a new generation never reuses them, whatever state it starts from:
  *
- *     ids of segments and producers    go on a million higher with each era
- *     leader epochs                    are higher in every partition than any that the life before can have come to
+ *     ids of segments and producers    skip a million with each era
+ *     leader epochs                    exceed, in every partition, any that the previous generation can have reached
  *
- * Clients take nobody's word who has a lower leader epoch than they have seen, and an equal one for the same records. An old state does not
- * say how far epochs have come since, and without a store nobody does; so a life begins with an epoch that tells the time. It ends what it
- * found open: a segment has one leader epoch.
+ * Clients ignore a leader with a lower epoch than they have seen, and assume that an equal epoch means the same
+ * records. An old state does not record how far the epochs have risen since, and without an object store nothing does.
+ * So a generation starts with an epoch derived from the current time. It seals the segments that it finds open, because
+ * a segment has only one leader epoch.
  */
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
 import { leaderEpochsOfLife } from '../chain/segment.ts'
@@ -17,25 +19,26 @@ import type { Metadata } from './metadata.ts'
 import { done, type Outcome, refused } from './outcome.ts'
 import { forgetPeerAddresses } from './peer-records.ts'
 
-/** For each era: more than any cluster gives out between a copy of its metadata and the loss of its disks. */
+/** The ids skipped per era: more than any cluster issues between a metadata snapshot and the loss of its disks. */
 const skippedIds = 1_000_000
 
-/** Those between may have left no copy of their metadata, and yet have given out ids. */
+/** Intermediate eras count too, because they may have issued ids without leaving a metadata snapshot. */
 const erasBetween = (from: number, era: number): number => Math.max(1, era - from)
 
-/** How far ids go on in `era`, from what a cluster of era `from` gave out. */
+/** How many ids are skipped when a state of era `from` continues in `era`. */
 export const skippedBetween = (from: number, era: number): number => skippedIds * erasBetween(from, era)
 
 /**
- * Whether a life has begun since a state in which `segmentId` was the next id: nothing else takes so many. It may have begun from a
- * somewhat older state, that of another node's backup.
+ * Whether a generation has begun since a state in which `segmentId` was the next id. Nothing else consumes so many ids.
+ * Half the skip suffices, because the generation may have begun from another node's somewhat older backup.
  */
 export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadata, 'nextSegmentId'>): boolean =>
   nextSegmentId >= segmentId + skippedIds / 2
 
 /**
- * Nodes that are put back at the same time may all begin a life, before any of them sees what another has asked for. That is one request
- * then, and is done once: as each life takes `skippedIds`, no other comes to the same id, and chance does not either.
+ * A deterministic request id for `beginLife`. Nodes that are restored at the same time may all propose a new generation
+ * before they see each other's proposals. With the same request id it is applied only once. Each generation skips
+ * `skippedIds`, so no other generation gets this id, and in practice no random request id equals it.
  */
 export function requestOfLife(
   { era }: CommandOf<'beginLife'>,
@@ -46,23 +49,32 @@ export function requestOfLife(
 }
 const lifeTag = '11fe'
 
-/** One for two seconds: a leader changes less often, over days, even where writers take turns. */
+/**
+ * The time-based epoch rises by one every two seconds. Averaged over days, a leader changes less often than that, even
+ * with rotating writers.
+ */
 const epochMs = 2000
 const epochsSinceMs = Date.UTC(2020, 0, 1)
-/** The time in 2088, or of a clock that is wrong: an int32 has as many above it. */
+/**
+ * Caps the time-based epoch, which reaches this in 2088 or with a wrong clock. Half of the positive int32 range remains
+ * above it.
+ */
 const timeEpochMax = 2 ** 30
 
-/** The least that a life has which begins now. */
+/** The minimum leader epoch of a generation that begins now. */
 export function leastLeaderEpoch(era: number, nowMs: number): number {
   const time = Math.floor((nowMs - epochsSinceMs) / epochMs)
   return Math.min(Math.max(time, 0), timeEpochMax) + leaderEpochsOfLife * era
 }
 
-/** Of a partition of which an older state knows `newest`. Also higher than that where the clock is behind. */
+/**
+ * The new generation's leader epoch for a partition whose epoch in the older state is `newest`. It exceeds `newest`
+ * even if the clock is behind.
+ */
 export const leaderEpochInLife = (newest: number, from: number, era: number, least: number): LeaderEpoch =>
   Math.max(newest + leaderEpochsOfLife * erasBetween(from, era), least) as LeaderEpoch
 
-/** What begins a life in metadata that are there; `era` may be the one that they have. */
+/** Builds the command that begins a generation in existing metadata. `era` may equal the metadata's current era. */
 export function lifeFrom({ era: from }: Pick<Metadata, 'era'>, era: number, nowMs: number): CommandOf<'beginLife'> {
   return {
     do: 'beginLife',
@@ -84,8 +96,9 @@ export function setStore(metadata: Metadata, { url, era, skippedIds = 0 }: Comma
 }
 
 /**
- * No number goes back, whatever this state was made from. What is open has the epoch of a life before: it takes
- * nothing more, and the controller has it recovered and the next segment opened.
+ * Begins a generation, so that no id or epoch is reused whatever state this metadata came from. Open segments keep the
+ * previous generation's leader epoch and accept no more appends. The controller has them recovered and the next
+ * segments opened.
  */
 export function beginLife(
   metadata: Metadata,

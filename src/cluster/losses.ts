@@ -1,6 +1,7 @@
 /**
- * The commands with which a cluster goes on after replicas are lost for good (docs/internals/decisions/0040-recover-after-a-loss.md). The proposer
- * has asked the surviving nodes what they hold and lists it; these functions only record it.
+ * The commands with which a cluster continues after replicas are permanently lost
+ * (docs/internals/decisions/0040-recover-after-a-loss.md). The proposer has asked the surviving nodes what they hold,
+ * and lists that in the command. These functions only record it.
  *
  *     open segment, no fence quorum    its longest replica becomes its only one, and an ordinary recovery seals it there
  *     sealed, no complete replica      a replica that has it all becomes complete; else the longest part is kept and the rest given up
@@ -26,7 +27,10 @@ import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'
 
-/** These nodes hold a segment from its base up to `end`; with no nodes, nothing of it is left. */
+/**
+ * The surviving part of a segment: `nodes` hold it from its base offset up to `end`. If `nodes` is empty, nothing is
+ * left.
+ */
 export interface Remnant {
   readonly segment: SegmentId
   readonly end: Offset
@@ -34,10 +38,16 @@ export interface Remnant {
   readonly nodes: readonly NodeId[]
 }
 
-/** The lost part of the metadata's log may have given out epochs that the survivors' replicas have promised to obey. */
+/**
+ * The lost part of the metadata log may have issued epochs with which the surviving replicas are fenced, so these are
+ * skipped.
+ */
 const skippedEpochs = 1000
 
-/** The lost part of the log may have given out ids and leader epochs, so this begins a new life too. */
+/**
+ * Also begins a new cluster generation, because the lost part of the metadata log may have issued ids and leader
+ * epochs.
+ */
 export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCluster'>): Outcome {
   const { skippedIds, leaderEpoch } = command
   const { era } = metadata
@@ -46,12 +56,15 @@ export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCl
   return begun
 }
 
-/** Every node that is not among the survivors is lost. A new life has begun before this, so the ids that it takes are unused. */
+/**
+ * Marks every node that is not among the survivors as lost. A new generation has just begun, so the segment ids that
+ * this takes are unused.
+ */
 function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>): void {
   for (const [nodeId, node] of metadata.nodes) {
     const survivor = command.survivors.find(one => one.nodeId === nodeId && one.diskId === node.diskId)
     if (survivor !== undefined) {
-      // Its latest registration may be in the lost part of the log.
+      // The survivor's latest registration may be in the lost part of the metadata log.
       const incarnation = Math.max(node.incarnation, survivor.incarnation)
       metadata.nodes.set(nodeId, { ...node, incarnation, featureLevel: Math.max(node.featureLevel, repairs) })
     } else if (node.diskId !== noDisk) {
@@ -71,7 +84,10 @@ function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>)
   })
 }
 
-/** The same for one partition of a cluster that has a controller. The other nodes stay members, and may return. */
+/**
+ * Like `recoverCluster`, for one partition of a cluster that still has a controller. The other nodes stay members and
+ * may return.
+ */
 export function recoverPartition(
   metadata: Metadata,
   partition: Partition,
@@ -85,7 +101,10 @@ export function recoverPartition(
   )
 }
 
-/** A node that was restored from a backup has less of a sealed segment than the record says. The outcome is 1 if records are given up. */
+/**
+ * Records that a node restored from a backup has less of a sealed segment than the metadata says. The outcome is 1 if
+ * records are given up.
+ */
 export function shortenReplica(
   metadata: Metadata,
   partition: Partition,
@@ -107,7 +126,10 @@ export function shortenReplica(
   return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, ...parts) }, Number(isLast))
 }
 
-/** Offsets that the log has now keep their records: only a gap is filled, or an open segment ended that nothing can follow yet. */
+/**
+ * Takes back a segment from a rejoined disk. Records that the log has now are never replaced: this only fills a gap, or
+ * ends an open segment that has no successor yet.
+ */
 export function takeBack(
   metadata: Metadata,
   partition: Partition,
@@ -145,7 +167,10 @@ export function takeBack(
   return changed({ ...partition, chain: partition.chain.toSpliced(at, 1, { ...part, end, bytes, checksum: 0 }, rest) })
 }
 
-/** As in a new life: clients may have seen offsets that are given out again. */
+/**
+ * Raises the leader epoch as a new cluster generation does, because clients may have seen offsets that will be assigned
+ * again.
+ */
 const withNewLeaderEpochs = (partition: Partition): Partition => ({
   ...partition,
   leaderEpoch: (partition.leaderEpoch + leaderEpochsOfLife) as LeaderEpoch,
@@ -171,13 +196,16 @@ function withRemnants(partition: Partition, remnants: readonly Remnant[], contex
     isLost(segment, context) ? whatIsLeft(segment, byId.get(segment.id), context.takeId) : [segment],
   )
   const open = unsealed(partition)
-  // The takeover of its journal ends a stored segment.
+  // A diskless segment is sealed by the takeover of its journal instead.
   const remnant = open === null || isStored(open) ? undefined : byId.get(open.id)
   const sealed = { ...partition, chain }
   return open === null || remnant === undefined ? sealed : endOpenSegment(sealed, open, remnant, context.nowMs)
 }
 
-/** Of a sealed segment without a complete replica. A part has no checksum until its replica reports one. */
+/**
+ * The segments that replace a sealed segment without a complete replica: the surviving part, and a given-up rest. A
+ * partial segment has no checksum until its replica reports one.
+ */
 function whatIsLeft(segment: Segment, remnant: Remnant | undefined, takeId: () => SegmentId): Segment[] {
   const replicas = segment.replicas.filter(({ nodeId }) => remnant?.nodes.includes(nodeId))
   if (remnant === undefined || replicas.length === 0 || remnant.end <= archivedEnd(segment)) return [givenUp(segment)]

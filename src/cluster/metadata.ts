@@ -1,16 +1,17 @@
 /**
- * The metadata of a cluster: nodes, topics, and each partition's chain of segments. A pure state machine: commands in, an
- * outcome out; no clock, no chance, no I/O. Every copy of it that has applied the same commands is the same, byte for byte.
+ * The cluster metadata: nodes, topics, and each partition's chain of segments. It is a pure state machine that turns a
+ * command into an outcome, without clock, randomness or I/O. All nodes that have applied the same commands have the
+ * same state, byte for byte.
  *
- * A command says for which state it was made and changes nothing in another. One that was applied before gets its first
- * outcome again as long as that is remembered. After that it is refused, since its proposer says how much of the log it had
- * seen when it first asked: what is older than the memory may have been applied. (A copy that was made, given up and made
- * known again by a late retry would be one that nobody has.) A node that registers has seen nothing; its record keeps the
- * request that made it.
+ * A command names the state for which it was proposed, and changes nothing in any other state. A retried command gets
+ * its first outcome again while that outcome is remembered. After that it is refused: the proposer states how much of
+ * the log it had applied at its first attempt, and a command older than the remembered outcomes may already have been
+ * applied. (Otherwise a late retry could record a replica that has since been deleted.) A registering node has not
+ * applied any of the log, so its record keeps the id of the request that created it.
  *
- * This file holds the state and keeps what follows from it (checksum, loads, condemned objects) in step. What a command means is in
- * `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `lives.ts`, `losses.ts`, `broker-configs.ts`, `group-configs.ts`
- * and `security-state.ts`.
+ * This file holds the state and keeps the derived data (checksum, loads, condemned objects) up to date. The commands
+ * are implemented in `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `lives.ts`, `losses.ts`,
+ * `broker-configs.ts`, `group-configs.ts` and `security-state.ts`.
  */
 
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
@@ -61,34 +62,37 @@ import {
 export interface Topic {
   readonly id: TopicId
   readonly name: string
-  /** Rises with every change of its configs, of its number of partitions and of where they are to be. */
+  /** Increases with every change of the topic's configs, partition count or replica assignments. */
   readonly version: number
   readonly configs: ReadonlyMap<string, string>
   readonly replication: ReplicationConfig
   readonly partitions: readonly Partition[]
-  /** Its name is free again; its files are being removed. */
+  /** The topic was deleted. Its name is free again, and its files are being removed. */
   readonly isDeleting: boolean
 }
 
 export interface NodeAddress {
-  /** Of the listener. */
+  /** The listener's name. */
   readonly name: string
-  /** Or `sameHost`. */
+  /** A host name or address, or `sameHost`. */
   readonly host: string
   readonly port: number
 }
 
-/** Nodes that share a machine are reached by whatever name or address a client has for it. */
+/**
+ * The host of nodes that share one machine. A client reaches them at the same name or address that it already uses for
+ * that machine.
+ */
 export const sameHost = ''
 
-/** The name of a node's inter-node address. It is registered only where its host is not the advertised one. */
+/** The name of a node's inter-node address. It is registered only if its host differs from the advertised one. */
 export const peerListener = 'peer'
 
 type Addressed = Pick<Node, 'addresses'>
 
 /**
- * Nodes that clients reach at the same host share a machine, and are lost together. An address that several of `nodes` advertise is a load
- * balancer's, so the inter-node host counts there.
+ * Identifies a node's machine. Nodes that advertise the same host share a machine and fail together. An address that
+ * several of `nodes` advertise belongs to a load balancer, so the inter-node host is used instead.
  */
 export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>): string {
   const [first] = addresses
@@ -99,7 +103,7 @@ export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>):
   return [...nodes].filter(other => isSame(other.addresses[0])).length > 1 ? peer.host : first.host
 }
 
-/** A node's listeners for clients. Its text and HTTP ports are at a host that reaches this node and no other. */
+/** A node's client listeners. Its text and HTTP ports are given a host that reaches this node and no other. */
 export function clientAddressesOf(node: Addressed, nodes: Iterable<Addressed>): NodeAddress[] {
   const host = machineOf(node, nodes)
   return node.addresses
@@ -107,7 +111,7 @@ export function clientAddressesOf(node: Addressed, nodes: Iterable<Addressed>): 
     .map(address => (address.name === 'text' || address.name === 'http' ? { ...address, host } : address))
 }
 
-/** `here`: how whoever asks has come to this machine. */
+/** Resolves `sameHost` to `here`, the host at which the client reached this machine. */
 export const hostSeen = ({ host }: NodeAddress, here: string) => (host === sameHost ? here : host)
 
 /** A draining node hands over its work and gets no new work. A lost node's disk is gone for good. */
@@ -120,12 +124,12 @@ export interface Node extends RegisteredNode {
   readonly role?: NodeRole
   readonly diskId: DiskId
   readonly incarnation: number
-  /** Its lease is not known to be over. */
+  /** False once the node's lease is known to have expired. */
   readonly isUp: boolean
-  /** Empty where none was given. */
+  /** Empty if no rack is configured. */
   readonly rack: string
   readonly addresses: readonly NodeAddress[]
-  /** Its life before this one ended in order. */
+  /** Whether the node's previous incarnation shut down gracefully. */
   readonly wasClean: boolean
   readonly featureLevel: number
   /** The request that registered this incarnation. */
@@ -133,40 +137,47 @@ export interface Node extends RegisteredNode {
 }
 
 /**
- * Outcomes remembered for retries: those of a few seconds, unless thousands of partitions fail over at once; then what comes
- * later is refused, and asked for anew.
+ * How many outcomes are remembered for retries. This covers a few seconds, unless thousands of partitions fail over at
+ * once. A retry that arrives later is refused, and its proposer must make a new request.
  */
 export const rememberedOutcomesMax = 1024
 
 export class Metadata {
   readonly nodes = new Map<NodeId, Node>()
-  /** Nodes that left for good, with their last incarnation: whoever gets such an id is later than that. */
+  /**
+   * Nodes that have left, each with its last incarnation. A node that reuses such an id must register with a higher
+   * incarnation.
+   */
   readonly removedNodes = new Map<NodeId, number>()
-  /** Disks that the cluster went on without: they may hold another history, and never take part again. */
+  /** Disks that the cluster has continued without. They may hold a divergent history, and may never join again. */
   readonly lostDisks = new Set<DiskId>()
-  /** Given ids and inter-node addresses (`peer-records.ts`). */
+  /** Assigned node ids and inter-node addresses (`peer-records.ts`). */
   readonly peers = new Map<NodeId, PeerRecord>()
-  /** How many of them an operator has retired with their nodes. */
+  /** How many of `lostDisks` an operator has retired together with their nodes. */
   retiredDisks = 0
-  /** Of the removed nodes, those that an operator has removed. */
+  /** The subset of `removedNodes` that an operator has removed. */
   readonly departedNodes = new Set<NodeId>()
   readonly topics = new Map<TopicId, Topic>()
-  /** Topics that are not being deleted. */
+  /** The ids of the topics that are not being deleted, by name. */
   readonly byName = new Map<string, TopicId>()
   readonly outcomes = new Map<TopicId, Outcome>()
-  /** Follows from the partitions of topics that are not deleted. */
+  /** Derived from the partitions of topics that are not being deleted. */
   readonly loads: LoadByNode = new Map()
   /**
-   * Objects that no record names any more, or folders of them, until they are deleted; each with the first `applied` of which that is
-   * true. As many as retention passes while the store is away.
+   * Keys or key prefixes of objects that no record refers to any more, kept until the objects are deleted. The value is
+   * the `applied` count at which the key became unreferenced. While the object store is unreachable, this grows with
+   * everything that retention deletes.
    */
   readonly condemned = new Map<string, number>()
   readonly journals = new Journals()
-  /** Of the object store, without secrets; empty where there never was one. */
+  /** The object store's URL, without credentials. Empty if the cluster never had one. */
   storeUrl = ''
-  /** How often the cluster was restored from its store, or has gone on from an older state. */
+  /** How often the cluster was restored from its object store or has continued from an older state. */
   era = 0
-  /** The first segment id that was free after the latest restore: what has a lower one came out of the store. */
+  /**
+   * The first segment id that was free after the latest restore. Segments with lower ids were restored from the object
+   * store.
+   */
   restoredFrom = 0
   /** All nodes run with `--stateless`, and all topics are diskless. Only a restore sets it. */
   isStateless = false
@@ -174,15 +185,15 @@ export class Metadata {
   nextProducerId = 1
   featureLevel = firstFeatureLevel
   brokerConfigs = noBrokerConfigs
-  /** Commands applied so far, repetitions not counted. */
+  /** The number of commands applied so far, not counting retries. */
   applied = 0
   readonly #checksum = new StateChecksum()
-  /** Users, rules and quotas. */
+  /** Users, ACLs and quotas. */
   readonly security = new SecurityState((entry, sign) => this.#checksum.secured(entry, sign))
   readonly groupConfigs = new StoredGroupConfigs((entry, sign) => this.#checksum.groupConfigured(entry, sign))
   readonly #touched = new Map<PartitionKey, PartitionId>()
 
-  /** `seen`: how many commands the proposer had applied when it first asked for this one, or -1. */
+  /** `seen` is how many commands the proposer had applied when it first proposed this one, or -1. */
   apply(command: Command, requestId: TopicId, seen = -1): Outcome {
     const before = this.outcomes.get(requestId)
     if (before !== undefined) return before
@@ -192,7 +203,10 @@ export class Metadata {
     return this.#remember(requestId, outcome)
   }
 
-  /** Reads a command and applies it; throws an error with a sentence where going on would mean to guess. */
+  /**
+   * Decodes and applies a command. Throws if this release does not know a command of a finalized feature level, because
+   * it could only guess its effect.
+   */
   applyEncoded(encoded: Buffer): Outcome {
     const decoded = decodeCommand(encoded)
     if ('command' in decoded) return this.apply(decoded.command, decoded.requestId, decoded.seen)
@@ -209,41 +223,43 @@ export class Metadata {
     return id === undefined ? undefined : this.topics.get(id)
   }
 
-  /** The highest that a node is known to have had; 0 for one that never was. */
+  /** The highest incarnation that the node is known to have had. 0 for a node that never registered. */
   recordedIncarnation(nodeId: NodeId): number {
     return this.nodes.get(nodeId)?.incarnation ?? this.removedNodes.get(nodeId) ?? 0
   }
 
-  /** Null when there is none, or its topic is deleted. */
+  /** Returns null if the partition does not exist or its topic is being deleted. */
   partition(id: PartitionId): Partition | null {
     const topic = this.topics.get(id.topicId)
     return topic === undefined || topic.isDeleting ? null : (topic.partitions[id.index] ?? null)
   }
 
-  /** Those of topics that are not deleted. */
+  /** The partitions of all topics that are not being deleted. */
   allPartitions(): PartitionId[] {
     const live = [...this.topics.values()].filter(topic => !topic.isDeleting)
     return live.flatMap(({ id, partitions }) => partitions.map((_, index) => ({ topicId: id, index })))
   }
 
-  /** The partitions that have changed, or gone, since the last call; after a restore, all. */
+  /** Returns the partitions that were changed or removed since the last call. After a restore, returns all of them. */
   takeTouched(): PartitionId[] {
     const touched = [...this.#touched.values()]
     this.#touched.clear()
     return touched
   }
 
-  /** Of the whole state; equal for equal states. It costs as much as has changed since the last call. */
+  /**
+   * A checksum of the whole state, equal for equal states. Its cost is proportional to the changes since the last call.
+   */
   checksum(): number {
     return this.#checksum.of(this)
   }
 
-  /** The same where it costs no more than what has changed; null the first few times after a large state was restored. */
+  /** Like `checksum`, but never expensive. Returns null for the first few calls after a large state was restored. */
   checksumIfQuick(): number | null {
     return this.#checksum.ifQuick(this)
   }
 
-  /** Puts in a topic that was not there. */
+  /** Adds a new topic. */
   putTopic(topic: Topic): void {
     this.#setTopic(topic)
     if (!topic.isDeleting) this.byName.set(topic.name, topic.id)
@@ -253,20 +269,26 @@ export class Metadata {
     })
   }
 
-  /** For a restore: the outcomes in their order. */
+  /** Remembers an outcome. A restore must add the outcomes in their original order. */
   putOutcome(requestId: TopicId, outcome: Outcome): void {
     this.outcomes.set(requestId, outcome)
     this.#checksum.remembered(requestId, outcome)
   }
 
-  /** Each object once: whoever deletes it looks for it in older copies of the metadata. */
+  /**
+   * Lists an object for deletion. A key keeps its first `applied`, because the node that deletes the object looks for
+   * it in older metadata snapshots.
+   */
   condemn(key: string, applied: number): void {
     if (this.condemned.has(key)) return
     this.condemned.set(key, applied)
     this.#checksum.condemned(key, applied, 1)
   }
 
-  /** In all partitions at once: a node may have the only copy of tens of thousands. */
+  /**
+   * Resumes a restarted node's open segments in all partitions in one pass, because it may have the only replica of
+   * tens of thousands.
+   */
   resumeSegments(node: Replica): void {
     for (const topic of this.topics.values()) {
       if (topic.isDeleting) continue
@@ -282,7 +304,10 @@ export class Metadata {
     }
   }
 
-  /** What was proposed for a partition before it changes with its topic is stale. */
+  /**
+   * Changes a topic and its partitions. Each changed partition gets a new version, so commands proposed for it earlier
+   * become stale.
+   */
   setPartitions(topic: Topic, change: (partition: Partition, index: number) => Partition): void {
     const partitions = topic.partitions.map((before, index) => {
       const after = change(before, index)
@@ -294,7 +319,7 @@ export class Metadata {
     this.#setTopic({ ...topic, version: topic.version + 1, partitions })
   }
 
-  /** New records of many partitions, at the cost of one change of each topic. */
+  /** Replaces the records of many partitions, copying each topic only once. */
   putPartitions(changed: Iterable<{ readonly id: PartitionId; readonly partition: Partition }>): void {
     for (const [topicId, some] of Map.groupBy(changed, ({ id }) => id.topicId)) {
       const topic = this.topics.get(topicId) as Topic
@@ -309,7 +334,7 @@ export class Metadata {
     }
   }
 
-  /** Appends partitions to a topic that is there. */
+  /** Appends partitions to an existing topic. */
   addPartitions(topic: Topic, added: readonly Partition[]): void {
     this.#setTopic({ ...topic, version: topic.version + 1, partitions: [...topic.partitions, ...added] })
     added.forEach((partition, i) => {
@@ -317,20 +342,23 @@ export class Metadata {
     })
   }
 
-  /** Of all topics that are not deleted. */
+  /** Applies `change` to the partitions of all topics that are not being deleted. */
   changeAllPartitions(change: (partition: Partition, id: PartitionId) => Partition): void {
     for (const topic of this.topics.values()) {
       if (!topic.isDeleting) this.setPartitions(topic, (one, index) => change(one, { topicId: topic.id, index }))
     }
   }
 
-  /** Programs that know a command refuse it like those that do not, as long as the cluster has not agreed on its level. */
+  /**
+   * Until the cluster has finalized a command's feature level, releases that know the command refuse it just like those
+   * that do not.
+   */
   #whyNotYet(level: number): Refused | null {
     if (level <= this.featureLevel) return null
     return refused('FEATURE', `feature level ${level} is not finalised; the cluster is at ${this.featureLevel}`)
   }
 
-  /** It may have been applied, and its outcome forgotten since: then nobody knows any more. */
+  /** Refuses a command that may have been applied before and whose outcome may have been forgotten since. */
   #whyTooOld(seen: number): Refused | null {
     const isTooOld = seen >= 0 && this.applied - seen > rememberedOutcomesMax
     return isTooOld ? tooOld : null
@@ -475,7 +503,7 @@ export class Metadata {
     if (!changed.ok) return changed
     if (changed.takesSegmentId) this.nextSegmentId++
     if (changed.partition !== partition) {
-      // Not through #setTopic: only the partition's part of the checksum changes.
+      // Bypass `#setTopic`, because only the partition's part of the checksum changes.
       this.topics.set(topic.id, { ...topic, partitions: topic.partitions.with(ref.partition, changed.partition) })
       this.#touch({ topicId: topic.id, index: ref.partition }, partition, changed.partition)
     }
@@ -517,11 +545,14 @@ export class Metadata {
     this.#touched.set(partitionKey(id), id)
   }
 
-  /** Whatever forgets a range puts its object here, or else nobody would ever delete it. */
+  /**
+   * Every change that drops an uploaded range must condemn its object here. Otherwise the object would never be
+   * deleted.
+   */
   #condemnForgotten(id: PartitionId, before: Partition, after: Partition | null): void {
     const isWhole = after === null && hasObjects(before)
     const keys = after === null ? (isWhole ? [folderOfObjects(id)] : []) : forgottenObjects(id, before, after)
-    // This command is counted when it is done.
+    // `applied` does not include the current command yet.
     for (const key of keys) this.condemn(key, this.applied + 1)
   }
 }

@@ -1,4 +1,4 @@
-/** The commands that change the records of nodes, and the feature level, which depends on them. */
+/** The commands that change node records, and the feature level, which depends on those records. */
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { isReplica, isStored, type Partition, type Segment } from '../chain/segment.ts'
 import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
@@ -11,8 +11,9 @@ import { noDisk } from './peer-records.ts'
 type Registration = CommandOf<'registerNode' | 'registerWithRole'>
 
 /**
- * A node stores what it attempts before it asks and what is confirmed afterwards. What is recorded of its disk lies between
- * the two, however it crashed; anything else is an old copy of its disk, or a second process.
+ * A node stores `attempted` before it registers and `confirmed` afterwards. However it crashed, the incarnation
+ * recorded for its disk therefore lies between the two. Any other value means an old copy of the data directory, or a
+ * second process.
  */
 export function registerNode(metadata: Metadata, command: Registration, requestId: TopicId): Outcome {
   const { nodeId, diskId, incarnation } = command
@@ -40,7 +41,7 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
   metadata.removedNodes.delete(nodeId)
   metadata.departedNodes.delete(nodeId)
   metadata.nodes.set(nodeId, {
-    // A drain outlives restarts. A new disk under the id of a lost node is its replacement.
+    // A drain survives restarts. A new disk under the id of a lost node is that node's replacement.
     state: known?.state === 'draining' ? 'draining' : 'active',
     role,
     diskId,
@@ -57,7 +58,7 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
   return done()
 }
 
-/** A broker holds nothing that counts: its disk may be wiped at any time. */
+/** A node with only the broker role must hold no replica that counts, because its disk may be wiped at any time. */
 function whyNotBroker({ topics }: Metadata, node: Registration, isDrained: boolean): Refused | null {
   const { nodeId } = node
   const counts = (segment: Segment) => segment.state !== 'deleting' && !isStored(segment) && isReplica(segment, node)
@@ -78,8 +79,8 @@ function whyNotSameDisk({ nodeId, confirmed, attempted }: Registration, recorded
 }
 
 /**
- * A disk that was never registered, as the first of its node or because the one before was lost. It may have tried to be: an
- * attempt that came to nothing must not lock it out.
+ * Checks a disk that was never registered: a node's first disk, or the replacement of a lost one. `attempted` is
+ * ignored, because an earlier failed attempt must not lock the disk out.
  */
 function whyNotNewDisk(
   metadata: Metadata,
@@ -91,7 +92,7 @@ function whyNotNewDisk(
   }
   if (known === undefined && confirmed !== 0) return refused('STALE', `node ${nodeId} was removed`)
   if (confirmed !== 0) return refused('STALE', `node ${nodeId} was last seen with another disk`)
-  // Else a process that was started with a running node's id would push that node out.
+  // Otherwise a process that was started with a running node's id would push that node out.
   if (known?.isUp === true) return refused('STALE', `node ${nodeId} is up, with another disk`)
   return null
 }
@@ -100,13 +101,13 @@ export function setNodeUp(metadata: Metadata, { nodeId, incarnation, isUp }: Com
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
   if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
-  // A new controller grants every node a session, a lost one too.
+  // Needed because a new controller grants a session to every node, even a lost one.
   if (isUp && node.diskId === noDisk) return refused('STALE', `node ${nodeId} is lost`)
   metadata.nodes.set(nodeId, { ...node, isUp })
   return done()
 }
 
-/** What it has copies of must have been copied elsewhere, or deleted, before. */
+/** Refused until all of the node's replicas have been moved to other nodes or deleted. */
 export function removeNode(metadata: Metadata, { nodeId, incarnation }: CommandOf<'removeNode'>): Outcome {
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
@@ -123,7 +124,10 @@ export function removeNode(metadata: Metadata, { nodeId, incarnation }: CommandO
   return done()
 }
 
-/** Final: commands of the level may follow at once, so every node must know them, unless it is lost or passed over. */
+/**
+ * Finalizes a feature level. Its commands may follow at once, so every node must support it, except lost nodes and
+ * those in `passedOver`.
+ */
 export function setFeatureLevel(metadata: Metadata, level: number, passedOver: readonly NodeId[] = []): Outcome {
   if (level <= metadata.featureLevel) return refused('STALE', `the feature level is ${metadata.featureLevel}`)
   for (const [nodeId, node] of metadata.nodes) {

@@ -1,11 +1,11 @@
-/** How much each node has to do with unsealed segments, kept as partitions change: what placement balances. */
+/** Counts each node's unsealed segments, updated as partitions change. Placement balances these counts. */
 import type { NodeId } from '../base/ids.ts'
 import { type Partition, unsealed } from '../chain/segment.ts'
 
 export interface NodeLoad {
-  /** Unsealed segments that it writes. */
+  /** The number of unsealed segments that the node writes. */
   readonly writers: number
-  /** Unsealed segments of which it has a copy. */
+  /** The number of unsealed segments of which the node has a replica. */
   readonly copies: number
 }
 
@@ -24,7 +24,7 @@ export function addLoad(loads: LoadByNode, nodeId: NodeId, writers: number, copi
   else loads.set(nodeId, sum)
 }
 
-/** `sign` is 1 for a record that comes and -1 for one that goes. */
+/** `sign` is 1 for a partition record that is added and -1 for one that is removed. */
 export function countPartition(loads: LoadByNode, partition: Partition | null, sign: 1 | -1): void {
   const segment = partition === null ? null : unsealed(partition)
   if (segment === null) return

@@ -1,6 +1,6 @@
 /**
- * What a node by itself did to its metadata before there were clusters, kept so that its data directory goes on as it was: the
- * segments of such a time are segments of one copy. New commands never come here.
+ * Legacy commands that a standalone broker wrote before tidelog had clusters, kept so that its data directory still
+ * loads unchanged. Segments from that time have one replica. New commands never use this code.
  */
 import type { DiskId, LeaderEpoch, NodeId, SegmentId } from '../base/ids.ts'
 import { noTopicId } from '../base/ids.ts'
@@ -9,7 +9,7 @@ import { type Changed, openSegment, type RegisteredNode } from './chain-changes.
 import type { CommandOf } from './commands.ts'
 import { type Refused, refused } from './outcome.ts'
 
-/** One copy, at the node that writes it. A node that nobody registered is only in tests of that time. */
+/** A placement with one replica, on the writer. An unregistered writer occurs only in tests from that time. */
 export function oneCopy(writer: NodeId, nodes: ReadonlyMap<NodeId, RegisteredNode>): Placement {
   const { diskId, incarnation } = nodes.get(writer) ?? { diskId: noTopicId as string as DiskId, incarnation: 0 }
   return {
@@ -20,7 +20,7 @@ export function oneCopy(writer: NodeId, nodes: ReadonlyMap<NodeId, RegisteredNod
   }
 }
 
-/** The leader epoch rose with another node only, not with another start of the same. */
+/** The legacy roll. The leader epoch rises only if the writer is another node, not if the same node restarted. */
 export function rollOneCopy(
   partition: Partition,
   command: CommandOf<'rollOneCopy'>,

@@ -1,4 +1,4 @@
-/** What a command of the metadata comes to. A refusal changes nothing. */
+/** The result of a metadata command. A refused command changes nothing. */
 export type Outcome = Done | Refused
 
 export interface Done {
@@ -15,18 +15,21 @@ export interface Refused {
 export type Refusal =
   /** The name or the id is taken. */
   | 'EXISTS'
-  /** What the command is about is not there. */
+  /** The topic, partition, segment or node that the command refers to does not exist. */
   | 'UNKNOWN'
-  /** The command was made for a state that has passed: look again. */
+  /** The command was proposed for an outdated state. The proposer should read the metadata again. */
   | 'STALE'
-  /** It would break a rule in any state. */
+  /** The command would violate a constraint in any state. */
   | 'INVALID'
-  /** The cluster has not agreed on the feature level that it needs. */
+  /** The cluster has not finalized the feature level that the command needs. */
   | 'FEATURE'
 
 export const done = (value = 0): Done => ({ ok: true, value })
 export const refused = (error: Refusal, message: string): Refused => ({ ok: false, error, message })
 
-/** So many commands came between a request and its turn that the metadata cannot tell whether it has applied it before. */
+/**
+ * So many commands were applied since the request was first made that the metadata cannot tell whether it was applied
+ * before.
+ */
 export const tooOld = refused('STALE', 'the request is too old')
 export const isTooOld = (outcome: Outcome): boolean => !outcome.ok && outcome.message === tooOld.message

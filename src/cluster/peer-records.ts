@@ -1,6 +1,6 @@
 /**
- * What the metadata knows of a node apart from its registration: the disk that was given its id, and where other nodes reach it.
- * A record is made before a joining node registers, and stays after the node is removed.
+ * What the metadata records of a node apart from its registration: the disk that was assigned its id, and its
+ * inter-node address. The record is created before a joining node registers, and stays after the node is removed.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { anyNode } from '../wire/peer-join.ts'
@@ -9,34 +9,38 @@ import type { Metadata } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 
 export interface PeerRecord {
-  /** The disk that last took this id; `noDisk` for a founder. */
+  /** The disk that last took this node id, or `noDisk` for a founding node. */
   readonly diskId: DiskId
-  /** Empty where the address is not known. */
+  /** Empty if the address is unknown. */
   readonly host: string
   readonly port: number
 }
 
 const nodeIdMax = 2 ** 31 - 1
 /**
- * The disk id of a node whose disk is lost and not replaced yet. No replica and no seat in Raft has it, so all that holds for a
- * replaced disk holds for a lost one.
+ * The disk id of a node whose disk is lost and not replaced yet. No replica and no Raft member has this id, so a lost
+ * disk is treated exactly like a replaced one.
  */
 export const noDisk = '0'.repeat(32) as DiskId
 
 const noRecord = (): PeerRecord => ({ diskId: noDisk, host: '', port: 0 })
 
-/** The outcome is the id. A disk that asks again gets the same one; only an operator can have an id used for a second disk. */
+/**
+ * Assigns a node id to a disk, and returns the id as the outcome. A disk that asks again gets the same id. An id is
+ * reused for a second disk only if an operator requests it.
+ */
 export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>): Outcome {
   const { diskId, wanted, known } = command
   const { peers, nodes, removedNodes } = metadata
   const refusal = whyNoId(metadata, diskId, wanted)
   if (refusal !== null) return refusal
   const given = [...peers].find(([, record]) => record.diskId === diskId)?.[0]
-  // Founders that have never registered are in `known` only.
+  // Founding nodes that have never registered appear only in `known`.
   const used = [...nodes.keys(), ...removedNodes.keys(), ...peers.keys(), ...known.map(({ nodeId }) => nodeId)]
   const nodeId = wanted === anyNode ? (given ?? ((Math.max(0, ...used) + 1) as NodeId)) : wanted
   if (nodeId > nodeIdMax) return refused('INVALID', 'the highest node id is in use; choose a free one with --node-id')
-  // A founder that is down cannot record its own address, and the new node has no other way to learn it.
+  // Record the proposer's addresses, because a founding node that is down cannot record its own, and the new node has
+  // no other way to learn it.
   for (const { nodeId, host, port } of known) {
     if (!peers.has(nodeId) && !removedNodes.has(nodeId)) peers.set(nodeId, { ...noRecord(), host, port })
   }
@@ -45,7 +49,7 @@ export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>)
   return done(nodeId)
 }
 
-/** Null where the disk may have the id `wanted`, or a new one. */
+/** Returns null if the disk may have the id `wanted`, or a new one. */
 export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: NodeId): Refused | null {
   if (diskId === noDisk || wanted < anyNode) return refused('INVALID', 'a disk and a node have ids')
   if (lostDisks.has(diskId))
@@ -54,7 +58,7 @@ export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: 
   return node?.isUp === true && node.diskId !== diskId ? refused('EXISTS', `node ${wanted} is up`) : null
 }
 
-/** Only the process that is registered says where its node is. */
+/** Only the node's currently registered incarnation may set its address. */
 export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAddress'>): Outcome {
   const { nodeId, incarnation, host, port } = command
   const node = metadata.nodes.get(nodeId)
@@ -64,7 +68,10 @@ export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAd
   return done()
 }
 
-/** A cluster that was restored beside the original must not connect to the original's nodes. Running nodes record theirs again. */
+/**
+ * A cluster that was restored next to the original must not connect to the original's nodes. Running nodes record their
+ * addresses again.
+ */
 export function forgetPeerAddresses({ peers }: Metadata): void {
   for (const [nodeId, { diskId }] of peers) peers.set(nodeId, { ...noRecord(), diskId })
 }

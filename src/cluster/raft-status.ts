@@ -1,4 +1,4 @@
-/** How far a Raft group is, as one member knows it; for people. */
+/** The state of a Raft group as one member sees it, for display to operators. */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { appliedOf, commitOf, leaderOf, membershipOf, type Raft, termOf } from '../raft/core.ts'
 import type { Role } from '../raft/events.ts'
@@ -7,25 +7,25 @@ import type { Membership } from '../raft/membership.ts'
 
 export interface RaftStatus {
   readonly term: Term
-  /** Null while nobody leads. */
+  /** Null while no leader is known. */
   readonly leader: NodeId | null
   readonly commit: LogIndex
-  /** Of this member's own log. */
+  /** The last index of this member's own log. */
   readonly last: LogIndex
   readonly lastTerm: Term
   readonly membership: Membership
   readonly role: Role
   readonly votedFor: NodeId | null
   readonly applied: LogIndex
-  /** What stands for the beginning of the log, once there is one; null before. */
+  /** The last entry that the latest snapshot covers. Null if there is no snapshot yet. */
   readonly snapshot: EntryPlace | null
-  /** The last entry that has made way for it; null while the log has all. */
+  /** The last entry that was purged from the log after a snapshot. Null if the log is complete. */
   readonly purged: EntryPlace | null
-  /** The entry since which the membership holds; null for the initial one. */
+  /** The index of the entry that set the current membership. Null for the initial membership. */
   readonly membershipIndex: LogIndex | null
-  /** Of an entry of this member's log; null where it is compacted away. */
+  /** The term of an entry in this member's log, or null if the entry has been purged. */
   readonly termOf: (index: LogIndex) => Term | null
-  /** As far as a leader knows what others have durably; empty at whoever does not lead. */
+  /** On the leader, the last index that each follower is known to have durably. Empty on other members. */
   readonly followers: ReadonlyMap<NodeId, LogIndex>
 }
 

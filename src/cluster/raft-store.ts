@@ -1,7 +1,7 @@
 /**
- * Where Raft keeps what it must not forget (docs/formats/raft.md): entries, term and vote in the node's journal, the newest
- * snapshot in the file `metadata`. A snapshot is what lets the journal forget: until it is durable, every file with an entry
- * that it covers is held.
+ * Raft's durable storage (docs/formats/raft.md). Entries, term and vote are in the node's journal, and the newest
+ * snapshot is in the file `metadata`. A journal file with a Raft entry stays pinned until a snapshot that covers the
+ * entry is durable.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -28,7 +28,10 @@ import { fromFile, metadataFile, toFile } from './snapshot.ts'
 
 const snapshotPath = 'metadata'
 
-/** A journal file that a record of Raft's needs; `index` is null for what every snapshot stands for, as for term and vote. */
+/**
+ * Pins the journal file that holds a Raft record. `index` is null for records that any snapshot covers, such as term
+ * and vote.
+ */
 interface Pin {
   readonly index: LogIndex | null
   readonly file: JournalFile
@@ -44,23 +47,23 @@ interface Begun {
 export class RaftStore {
   readonly #disk: Disk
   readonly #journal: Journal
-  /** In the order of the journal. */
+  /** In journal order. */
   #pins: Pin[]
-  /** The newest that was to be kept: the core may have voted since it took a snapshot. */
+  /** The newest term and vote that the core asked to persist. The core may have voted since it took a snapshot. */
   #hardState: HardState
   readonly #untilSaved: (task: () => Promise<void>) => Promise<void>
   readonly #onFailure: (error: unknown) => void
-  /** Writes under way, the oldest first. */
+  /** The writes in flight, oldest first. */
   readonly #writes: Begun[] = []
   #onSettled: (() => void)[] = []
-  /** The newest own snapshot that is not known to be in its file. */
+  /** The newest locally taken snapshot that is not known to be in the file yet. */
   #unsaved: Extract<Save, { do: 'saveSnapshot' }> | null = null
   #isReplacing = false
-  /** Until the file is not being replaced any more. */
+  /** Resolves when the queued replacements of the snapshot file have finished. */
   #saving: Promise<void> = Promise.resolve()
   readonly #held: (() => void)[] = []
 
-  /** `untilSaved` repeats a task as long as the disk is full. */
+  /** `untilSaved` retries a task as long as the disk is full. */
   constructor(
     disk: Disk,
     journal: Journal,
@@ -77,15 +80,17 @@ export class RaftStore {
     this.#journal = journal
     this.#pins = [...pins]
     this.#hardState = hardState
-    // Or what is written now would count as replaced.
+    // Continue the journal's numbering above `replacesThrough`. Otherwise new entries would count as replaced by the
+    // snapshot.
     journal.numberBehind(replacesThrough)
     this.#untilSaved = untilSaved
     this.#onFailure = onFailure
   }
 
   /**
-   * Keeps what the core must not forget; `onSaved` is told of the last write of which all before it are durable, never from within
-   * this call. An own snapshot promises nothing that the journal does not hold: it counts at once, and `whenSaved` makes it a file.
+   * Persists the core's state. `onSaved` is called with the latest write up to which all writes are durable, and never
+   * synchronously. A locally taken snapshot holds nothing that the journal lacks, so it counts as saved at once, and
+   * `whenSaved` writes it to the file later.
    */
   save(save: Save, onSaved: (write: Write) => void): void {
     if (this.#isReplacing) {
@@ -104,7 +109,10 @@ export class RaftStore {
     }
   }
 
-  /** The newest own snapshot is in its file, and the journal need not hold what it stands for. Rejects with what the disk says. */
+  /**
+   * Writes the newest locally taken snapshot to its file, and unpins the journal records that it covers. Rejects with
+   * the disk's error.
+   */
   async whenSaved(): Promise<void> {
     await this.#inTurn(async () => {
       const saving = this.#unsaved
@@ -114,14 +122,14 @@ export class RaftStore {
     })
   }
 
-  /** Several ask for the file to be replaced, and it is done by way of one temporary file. */
+  /** Serializes replacements of the snapshot file, because they all use the same temporary file. */
   #inTurn(save: () => Promise<void>): Promise<void> {
     const saving = this.#saving.then(save)
     this.#saving = saving.catch(nothing)
     return saving
   }
 
-  /** `durable` runs after the sync of the last of it. */
+  /** `durable` runs after the last of the records is synced. */
   #persist({ hardState, entries }: Extract<Save, { do: 'persist' }>, durable: () => void): void {
     if (hardState === null && entries.length === 0) void Promise.resolve().then(durable)
     if (hardState !== null) {
@@ -143,8 +151,9 @@ export class RaftStore {
   }
 
   /**
-   * A leader's snapshot stands for all that was written before it, also for entries above it: those are of a log that the group did
-   * not agree on. So it waits until that is written, and what comes meanwhile waits for it.
+   * Installs a snapshot from the leader. It replaces everything written before it, even entries with higher indexes,
+   * which belong to a log that the group did not agree on. So it waits for all earlier writes, and later writes wait
+   * for it.
    */
   #replaceLog({ snapshot }: Extract<Save, { do: 'saveSnapshot' }>, begun: Begun, done: () => void): void {
     this.#isReplacing = true
@@ -159,7 +168,7 @@ export class RaftStore {
     replace().catch(this.#onFailure)
   }
 
-  /** Replaces the file, and lets go of the records that it stands for. */
+  /** Replaces the snapshot file, and unpins the records that the snapshot covers. */
   async #saveSnapshot(snapshot: Snapshot, replacesThrough = -1): Promise<void> {
     const covered = replacesThrough >= 0 ? new Set(this.#pins) : coveredBy(snapshot, this.#pins)
     await saveWhole(this.#disk, snapshotPath, metadataFile, { ...toFile(snapshot, this.#hardState), replacesThrough })
@@ -178,24 +187,30 @@ export class RaftStore {
 
 function nothing(): void {}
 
-/** With an entry goes what it cut off: that was written before, and may have higher indexes than the snapshot. */
+/**
+ * The pins that a snapshot releases. They include entries that a covered entry truncated: those were written earlier,
+ * and may have higher indexes than the snapshot.
+ */
 function coveredBy(snapshot: Snapshot, pins: readonly Pin[]): Set<Pin> {
   const last = pins.findLastIndex(({ index }) => index !== null && index <= snapshot.index)
   return new Set(pins.filter(({ index }, at) => index === null || at <= last))
 }
 
-/** What a node finds when it starts: for the core, and for who goes on keeping it. */
+/** The Raft state loaded at startup: `restored` for the core, and `kept` for the `RaftStore`. */
 export interface LoadedRaft {
   readonly restored: RaftOptions['restored']
   readonly kept: {
     readonly hardState: HardState
     readonly pins: readonly Pin[]
-    /** The journal's entries up to this number are of a log that a leader's snapshot replaced; -1 for none. */
+    /**
+     * Journal entries up to this sequence number belong to a log that a leader's snapshot replaced. -1 if there are
+     * none.
+     */
     readonly replacesThrough: number
   }
 }
 
-/** `initialMembership` is that of a node by itself, whose file of the time before clusters names no members. */
+/** `initialMembership` is used for a standalone broker whose snapshot file predates clusters and lists no members. */
 export async function loadRaft(
   disk: Disk,
   found: readonly FoundRaft[],
@@ -218,7 +233,7 @@ export async function loadRaft(
     }
     const entry = decodeRaftEntry(body)
     pins.push({ index: entry.index, file })
-    // It stands for what was there from its place on, also where the snapshot stands for itself.
+    // An entry replaces the earlier entries at and above its index, even if the snapshot covers the entry itself.
     while (entries.length > 0 && entries.at(-1)!.index >= entry.index) entries.pop()
     if (entry.index > before) entries.push(entry)
   }
@@ -246,7 +261,10 @@ async function loadSnapshot(
   }
 }
 
-/** Looked for in the end: of entries that were cut off the journal may have let go of the first ones. */
+/**
+ * Throws if the entries have a gap. This is checked only after loading, because the journal may have dropped the first
+ * of some entries that were truncated later.
+ */
 function refuseGap(before: LogIndex, entries: readonly RaftEntry[]): void {
   let last = before
   for (const { index } of entries) {
@@ -260,13 +278,16 @@ function refuseGap(before: LogIndex, entries: readonly RaftEntry[]): void {
   }
 }
 
-/** A term's first record may be lost to damage; its entries tell of it. Nobody else gets this node's vote in it. */
+/**
+ * Raises the term to that of the last entry, in case corruption destroyed the record of that term. The node then counts
+ * as having voted in that term, so no other node gets its vote.
+ */
 function atLeast(hardState: HardState, entries: readonly RaftEntry[], [self]: Membership): HardState {
   const term = entries.at(-1)?.term ?? hardState.term
   return term <= hardState.term ? hardState : { term, votedFor: self?.nodeId ?? null }
 }
 
-/** One of Raft's records on its way into the journal. */
+/** A Raft record that is being appended to the journal. */
 class RaftNote implements JournalEntry {
   readonly kind: JournalEntry['kind']
   readonly segmentId = 0

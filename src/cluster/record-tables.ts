@@ -1,6 +1,6 @@
 /**
- * The parts that commands and snapshots have in common, as tables; and the types of the fields, so that what is read from a
- * table has the names that the rest of the program uses.
+ * The schemas that commands and snapshots share. Also gives fields their branded types, so that decoded values have the
+ * types that the rest of the program uses.
  */
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ReplicationConfig, SealReason } from '../chain/segment.ts'
@@ -52,21 +52,21 @@ export const archivedRange = struct({
 
 export const replicationConfig = struct({ replicas: int32, minInsync: int32, flush, uncleanSeal: bool })
 
-/** Of some partitions the nodes that are to have their copies, the preferred writer first. */
+/** For some partitions, the nodes that should hold their replicas, with the preferred writer first. */
 export const assignments = array(struct({ partition: int32, nodes: array(nodeId) }))
 
 export const topicConfigs = array(struct({ name: string, value: string }))
 
-/** Where clients and peers reach a node: `name` is the listener's. */
+/** An address at which clients or peers reach a node. `name` is the listener's name. */
 export const nodeAddress = struct({ name: string, host: string, port: int32 })
 
 /** Where other nodes reach a node. */
 export const peerAddress = struct({ nodeId, host: string, port: int32 })
 
-/** What is kept of a password. */
+/** The SCRAM values that are stored instead of a password. */
 export const scramKeys = { salt: bytes, iterations: int32, storedKey: bytes, serverKey: bytes }
 
-/** A rule, with the numbers of Kafka's protocol. */
+/** An ACL, with the numeric codes of Kafka's protocol. */
 export const acl = struct({
   resourceType: int8,
   patternType: int8,
@@ -77,5 +77,5 @@ export const acl = struct({
   permission: int8,
 })
 
-/** Whom a quota is for: `type` is `user`, `client-id` or `ip`, a name of null the default. */
+/** The entity that a quota applies to. `type` is `user`, `client-id` or `ip`, and a null name means the default. */
 export const quotaEntity = array(struct({ type: string, name: nullableString }))

@@ -1,8 +1,10 @@
 /**
- * How many replicas of a partition really exist, over all of its retained segments. A replica counts when its disk is the one that its
- * node is registered with, that node is up, and (of a sealed segment) it is complete. A segment that is whole in the object store needs none.
+ * Counts how many replicas a partition really has, across all of its retained segments. A replica counts if its node is
+ * up and is registered with the replica's disk, and, for a sealed segment, if it is complete. A fully uploaded segment
+ * needs no replicas.
  *
- * Health, the ISR and the metrics are all derived from this. Acknowledgements are not: they go by the open segment alone.
+ * Health, the ISR and the metrics are all derived from this. Acknowledgements are not: they depend only on the open
+ * segment.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
@@ -22,14 +24,14 @@ import { groupsOf, haveSameReplicas, needsReplicas } from './segment-groups.ts'
 
 export type NodeStates = ReadonlyMap<NodeId, RegisteredNode & { readonly isUp: boolean }>
 
-/** Offsets that no running node and no object store can serve. */
+/** Offsets that neither a running node nor the object store can serve. */
 export interface UnreadableRange {
   readonly base: Offset
   /** Null for the open segment, which is a range of its own. */
   readonly end: Offset | null
   readonly bytes: number
   readonly segments: readonly SegmentId[]
-  /** Nodes that are down and have it. Empty: it is lost. */
+  /** The nodes that have the range but are down. If empty, the range is lost. */
   readonly holders: readonly NodeId[]
 }
 
@@ -39,34 +41,40 @@ export const isWithin = ({ base, end }: UnreadableRange, offset: Offset) =>
 export interface Redundancy {
   /** The replication factor of this partition. */
   readonly wanted: number
-  /** The replicas of the open segment that count. */
+  /** The replicas of the open segment that are up on their registered disks. */
   readonly acknowledging: readonly NodeId[]
-  /** The ISR: those of them that lack no sealed segment. Never more than the segment with the fewest replicas has. */
+  /**
+   * The ISR: the `acknowledging` nodes that lack no sealed segment. Never larger than the replica count of the worst
+   * replicated segment.
+   */
   readonly inSync: readonly NodeId[]
   /** Nodes that should have sealed segments and do not, with the bytes that each lacks. */
   readonly lacking: ReadonlyMap<NodeId, number>
-  /** The most replicas that a sealed segment lacks and that no node in particular is to have. */
+  /**
+   * The largest number of replicas that any sealed segment lacks and that cannot be attributed to a particular node.
+   */
   readonly unplaced: number
-  /** To copy until every sealed segment has its replicas. */
+  /** The bytes to copy until every sealed segment has all its replicas. */
   readonly missingBytes: number
-  /** To copy until the nodes that a reassignment adds have every sealed segment. */
+  /** The bytes to copy until the nodes that a reassignment adds have every sealed segment. */
   readonly movingBytes: number
-  /** In order of their offsets. */
+  /** Sorted by offset. */
   readonly unreadable: readonly UnreadableRange[]
-  /** It holds until this time of day, unless the record or a node changes. */
+  /** The result is valid until this wall-clock time, unless the partition's record or a node changes. */
   readonly untilMs: number
 }
 
 /**
- * A writer seals as soon as a quorum has everything, and the remaining replica is recorded as complete a moment later. For so long it counts
- * as it did while the segment was open; else every roll under load would shrink the ISR.
+ * A writer seals as soon as a quorum has everything, and the remaining replica is recorded as complete a moment later.
+ * For this long after a roll, that replica still counts as in sync. Otherwise every roll under load would shrink the
+ * ISR.
  */
 export const sealSettlesMs = 5000
 const plannedRolls: ReadonlySet<SealReason> = new Set(['size', 'age', 'rotation'])
 
 const nobodyLacks: ReadonlyMap<NodeId, number> = new Map()
 
-/** Of a partition whose sealed segments lack nothing. */
+/** The redundancy of a partition whose sealed segments have all their replicas. */
 export function wholeHistory(wanted: number, acknowledging: readonly NodeId[]): Redundancy {
   return {
     wanted,
@@ -81,22 +89,25 @@ export function wholeHistory(wanted: number, acknowledging: readonly NodeId[]): 
   }
 }
 
-/** `wanted`: where that is more than its record says by now. */
+/**
+ * Whether the partition is under-replicated. Pass `wanted` if the desired replication factor is higher than the one in
+ * the partition's record.
+ */
 export function lacksReplicas(redundancy: Redundancy, wanted = redundancy.wanted): boolean {
   const { acknowledging, lacking, unplaced, unreadable } = redundancy
   return acknowledging.length < wanted || lacking.size + unplaced + unreadable.length > 0
 }
 
-/** The first count of a record takes time in proportion to its chain. Callers keep the result. */
+/** The first call for a partition record takes time proportional to its chain, so callers cache the result. */
 export function redundancyOf(record: Partition, nodes: NodeStates, nowMs: number): Redundancy {
   const { chain, logStartOffset } = record
   const tally = new Tally(record, nodes, nowMs)
   const count = (segment: Segment, bytes: number, sealedAtMs: number) => {
-    // The newest sealed segment outlives the log start, for the producer state that the next writer needs of it.
+    // The newest sealed segment is kept below the log start offset, because the next writer needs its producer state.
     const isExpired = (segment.end as Offset) <= logStartOffset
     if (!isExpired || isLost(segment, { nodes })) tally.count(segment, bytes, sealedAtMs)
   }
-  // Segments that were just sealed, or cannot be read, are judged one by one.
+  // Count by groups if possible. If a segment was just sealed or is unreadable, count the segments one by one.
   const grouped = groupsOf(record)
   const isSettled = grouped !== null && nowMs - grouped.sealedToMs >= sealSettlesMs
   if (isSettled && grouped.groups.every(({ first }) => tally.isReadable(first))) {
@@ -118,7 +129,9 @@ interface GrowingRange extends UnreadableRange {
 interface Verdict {
   readonly segment: Segment
   readonly holders: readonly NodeId[]
-  /** Null where it is lost: there is nothing to copy it from, so no node is behind with it. */
+  /**
+   * The nodes that lack the segment. Null if it is lost: there is no source to copy from, so no node counts as behind.
+   */
   readonly lacking: readonly NodeId[] | null
 }
 
@@ -149,13 +162,14 @@ class Tally {
     return segment.replicas.some(replica => this.#isComplete(segment, replica))
   }
 
-  /** `bytes`: of all segments that it stands for. */
+  /** Counts one segment, or a group of segments that it represents. `bytes` is the size of all of them. */
   count(segment: Segment, bytes: number, sealedAtMs: number): void {
     const wanted = this.#record.config.replicas
     let complete = 0
     for (const replica of segment.replicas) if (this.#isComplete(segment, replica)) complete++
     if (complete >= wanted && this.#adding.length === 0) return
-    // Even then a quorum is complete, and so the segment outlives any one node.
+    // The grace period after a roll applies only if a quorum is complete, so that the segment survives the loss of any
+    // one node.
     const isRecent = Math.abs(this.#nowMs - sealedAtMs) < sealSettlesMs
     const isSettling = isRecent && plannedRolls.has(segment.sealReason) && complete >= Math.max(segment.ackQuorum, 2)
     if (isSettling) this.#untilMs = Math.min(this.#untilMs, sealedAtMs + sealSettlesMs)
@@ -208,7 +222,10 @@ class Tally {
     return complete?.includes(replica.nodeId) === true && this.#counts(replica)
   }
 
-  /** When a node fails every segment lacks a replica, and clients ask at that very moment. Neighbours mostly lie on the same disks. */
+  /**
+   * Reuses the previous verdict, since adjacent segments are mostly on the same disks. Speed matters: when a node
+   * fails, every segment lacks a replica, and clients request metadata at that very moment.
+   */
   #judgeAsBefore(segment: Segment): Verdict {
     if (this.#last === null || !haveSameReplicas(this.#last.segment, segment)) this.#last = this.#judge(segment, false)
     return this.#last
@@ -225,7 +242,10 @@ class Tally {
     return { segment, holders, lacking: this.#whoLacks(segment, holders, missing) }
   }
 
-  /** The nodes that are assigned or that had it; then those that are down; and all others, where each of them is needed. */
+  /**
+   * Attributes the missing replicas to nodes: first assigned nodes and former replicas, then nodes that are down. If
+   * all other storage nodes are needed, returns all of them.
+   */
   #whoLacks({ replicas }: Segment, holders: readonly NodeId[], missing: number): NodeId[] {
     const others = storageNodeIds(this.#nodes).filter(nodeId => !holders.includes(nodeId))
     if (others.length <= missing) return others

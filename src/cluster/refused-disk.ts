@@ -2,7 +2,10 @@
 import { TidelogError } from '../base/errors.ts'
 
 export class RefusedDisk extends TidelogError {
-  /** It lacks what the node had confirmed to others. Otherwise the cluster has only gone on without it. */
+  /**
+   * True if the directory lacks writes that the node had confirmed to other nodes. Otherwise the cluster has merely
+   * continued without it.
+   */
   readonly hasLostState: boolean
 
   constructor(message: string, hasLostState = false) {
@@ -11,7 +14,7 @@ export class RefusedDisk extends TidelogError {
   }
 }
 
-/** Safe whatever the directory holds. */
+/** This advice is safe whatever the directory holds. */
 export const rejoinAdvice =
   'Do not delete the directory: it may have the last copy of some records. If the node has a newer directory, start it with that one. If it is to run on this one, stop any other process with this node id, run `tidelog rejoin` with its --data-dir and start the node again; it joins as a new disk, and the cluster takes back what only this directory has'
 

@@ -1,9 +1,9 @@
-/** What a topic's overrides say about how its records are replicated. */
+/** Derives a topic's replication settings from its config overrides. */
 import type { ReplicationConfig } from '../chain/segment.ts'
 
 /**
- * A quorum larger than the copies that there are could never be had: `minInsync` is at most `replicas` here. Whether
- * acknowledgements of all are refused because min.insync.replicas asks for more is decided where requests come in.
+ * Caps `minInsync` at `replicas`, because a larger quorum could never be reached. The request handlers decide whether
+ * acks=all is refused because `min.insync.replicas` asks for more.
  */
 export function replicationOf(replicas: number, configs: ReadonlyMap<string, string>): ReplicationConfig {
   const wanted = Number(configs.get('min.insync.replicas') ?? 1)

@@ -1,6 +1,6 @@
 /**
- * The command by which compaction and the merger replace segments that lie in the object store (docs/internals/diskless.md). The objects
- * of the old segments are condemned by it, like all that no record names any more.
+ * The command with which compaction and the merger replace segments in the object store (docs/internals/diskless.md).
+ * The old segments' objects are condemned, like all objects that no record refers to any more.
  */
 import type { SegmentId } from '../base/ids.ts'
 import { ackQuorumOf, isArchived, isGivenUp, isStored, type Partition, type Segment } from '../chain/segment.ts'
@@ -15,7 +15,7 @@ type Rewrite = CommandOf<'rewriteSealed'>
 export function rewriteSealed(metadata: Metadata, partition: Partition, command: Rewrite): Changed | Refused {
   const { version, old, proposer, id, replicas, bytes, maxTimestamp, checksum, cleanedTo } = command
   if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
-  // The sweep may have deleted what an earlier incarnation had put.
+  // The sweep may have deleted the objects that an earlier incarnation uploaded.
   if (metadata.nodes.get(proposer.nodeId)?.incarnation !== proposer.incarnation)
     return refused('STALE', `node ${proposer.nodeId} has started again`)
   const first = partition.chain.findIndex(segment => segment.id === old[0])
@@ -40,7 +40,7 @@ export function rewriteSealed(metadata: Metadata, partition: Partition, command:
     archive: [],
     createdAtMs: oldest.createdAtMs,
     sealReason: !isMerge ? 'compaction' : run.length === 1 ? newest.sealReason : 'merge',
-    // On disks the seal file has it.
+    // For a segment on local replicas, the seal file holds `cleanedTo`.
     ...(isMerge || replicas.length > 0 ? null : { cleanedTo }),
   }
   const segment = withArchive(whole, command.archive)
@@ -54,12 +54,12 @@ export function rewriteSealed(metadata: Metadata, partition: Partition, command:
 function whyNotRewritten(run: readonly Segment[], { replicas, bytes, cleanedTo }: Rewrite): Refused | null {
   const invalid = (why: string) => refused('INVALID', why)
   if (run.some(one => one.state !== 'sealed' || isGivenUp(one))) return invalid('only sealed segments are rewritten')
-  // The chain is the memory of which leader epoch began where.
+  // Never merge across leader epochs, because the chain records at which offset each leader epoch began.
   if (new Set(run.map(one => one.leaderEpoch)).size > 1) return invalid('a segment has one leader epoch')
   if (new Set(run.map(isStored)).size > 1) return invalid('stored and replicated segments stay apart')
   if (new Set(replicas.map(({ nodeId }) => nodeId)).size < replicas.length) return invalid('a node has one copy')
   if (replicas.length > 0 && (cleanedTo < 0 || run.some(isStored))) return invalid('it stays in the object store')
-  // A takeover goes by the ids of the segments that are still in a journal.
+  // Segments that are still in a journal must keep their ids, because a takeover identifies them by id.
   if (replicas.length === 0 && !run.every(isArchived)) return invalid('a segment is not uploaded yet')
   if (cleanedTo >= 0) return null
   if (run.some(one => one.sealReason === 'compaction')) return invalid('only compaction rewrites a compacted segment')

@@ -1,7 +1,7 @@
 /**
- * The part of the metadata that says who may come in and what he may do there: users, rules and quotas. Of a password there are the keys
- * that SCRAM checks it by. The first user is a super user, whom no rule stops, and the last of those stays: the cluster would be open
- * again without users, and closed for good without a super user.
+ * The security part of the metadata: users, ACLs and quotas. Passwords are stored only as SCRAM keys. The first user is
+ * a super user, to which no ACL applies. The last super user cannot be removed: without any users the cluster would be
+ * open again, and with users but no super user it would be locked for good.
  */
 import { type Acl, textOfAcl } from '../security/acl.ts'
 import { AclIndex } from '../security/acl-index.ts'
@@ -18,7 +18,7 @@ export interface User {
 }
 
 export const mechanismNumbers: Readonly<Record<ScramMechanism, number>> = { 'SCRAM-SHA-256': 1, 'SCRAM-SHA-512': 2 }
-/** By Kafka's numbers. */
+/** The SCRAM mechanisms by their numbers in Kafka's protocol. */
 export const mechanismsByNumber: ReadonlyMap<number, ScramMechanism> = new Map(
   Object.entries(mechanismNumbers).map(([name, number]) => [number, name as ScramMechanism]),
 )
@@ -31,11 +31,11 @@ export class SecurityState {
   readonly users = new Map<string, User>()
   readonly acls = new AclIndex()
   readonly quotas = new Map<string, Quotas>()
-  /** Rises with every change of users or quotas; the rules have their own. */
+  /** Increases with every change of users or quotas. The ACLs have their own version. */
   version = 0
-  /** Rises with every user who goes. */
+  /** Increases whenever a user is removed. */
   departures = 0
-  /** Told of every entry that comes (1) or goes (-1), for the checksum over all of the metadata. */
+  /** Called for every entry that is added (1) or removed (-1), to update the metadata checksum. */
   readonly #note: (entry: string, sign: 1 | -1) => void
 
   constructor(note: (entry: string, sign: 1 | -1) => void) {
@@ -109,7 +109,7 @@ export class SecurityState {
     return done()
   }
 
-  /** All that another has. */
+  /** Copies in all users, ACLs and quotas of another state. */
   putAll({ users, acls, quotas }: SecurityState): void {
     for (const [name, user] of users) this.putUser(name, user)
     for (const acl of acls.all()) this.putAcl(acl)
@@ -160,7 +160,7 @@ export class SecurityState {
   }
 }
 
-/** What was read may be a view of something large. */
+/** Copies the buffers, because decoded ones may be views that keep a large buffer alive. */
 const copyOf = ({ salt, iterations, storedKey, serverKey }: ScramCredential): ScramCredential => ({
   salt: Buffer.from(salt),
   iterations,

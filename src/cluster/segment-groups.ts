@@ -1,13 +1,13 @@
 /**
- * The sealed segments of a partition, grouped by the disks that hold them. When a node fails, the replicas of all partitions are counted
- * anew while clients wait; by groups that does not take longer for long chains.
+ * Groups a partition's sealed segments by the disks that hold them. When a node fails, the replicas of all partitions
+ * are recounted while clients wait. Counting by groups makes that independent of the chains' lengths.
  */
 import { isArchived, isGivenUp, isStored, type Partition, type Replica, type Segment } from '../chain/segment.ts'
 
 export interface SegmentGroup {
-  /** Stands for all of them. */
+  /** The first segment of the group, which represents all of them. */
   readonly first: Segment
-  /** All of them are below the log start. */
+  /** Whether the group's segments are below the log start offset. */
   readonly isExpired: boolean
   bytes: number
 }
@@ -15,13 +15,13 @@ export interface SegmentGroup {
 export interface SegmentGroups {
   /** In the order of their first segments. */
   readonly groups: readonly SegmentGroup[]
-  /** The time of day by which all of them were sealed. */
+  /** The wall-clock time at which the last of the segments was sealed. */
   readonly sealedToMs: number
 }
 
-/** With more, looking for a segment's group costs more than it saves. */
+/** With more groups, searching for a segment's group costs more than it saves. */
 const groupsMax = 16
-/** So does remembering the groups of a shorter chain. */
+/** For a shorter chain, caching the groups costs more than it saves. */
 const chainMin = 4
 
 const known = new WeakMap<Partition, SegmentGroups | null>()
@@ -29,7 +29,7 @@ const known = new WeakMap<Partition, SegmentGroups | null>()
 export const needsReplicas = (segment: Segment): boolean =>
   segment.state === 'sealed' && !isArchived(segment) && !isGivenUp(segment) && !isStored(segment)
 
-/** Of the segments that need replicas. Null where grouping does not pay. */
+/** Groups the segments that need replicas. Returns null if grouping does not pay off. */
 export function groupsOf(record: Partition): SegmentGroups | null {
   if (record.chain.length < chainMin) return null
   let groups = known.get(record)

@@ -1,13 +1,14 @@
 /**
- * Listeners that several brokers advertise at one address, as behind a load balancer. A client cannot choose a broker there, and kafkajs loses
- * records when two broker ids have one address. So the clients of such a listener see a single broker (docs/internals/relay.md).
+ * Detects shared listeners: those that several brokers advertise at one address, as behind a load balancer. A client
+ * cannot choose a broker there, and kafkajs loses records if two broker ids have the same address. So the clients of
+ * such a listener see a single broker (docs/internals/relay.md).
  */
 import type { NodeId } from '../base/ids.ts'
 import { hasBrokerRole } from './eligibility.ts'
 import type { NodeAddress } from './metadata.ts'
 import type { NodeRole } from './record-tables.ts'
 
-/** The one broker that the clients of a shared listener see. */
+/** The id of the single broker that the clients of a shared listener see. */
 export const sharedBrokerId = 1_000_000_000 as NodeId
 
 /** The name of a node's first Kafka listener, and of its only one unless `listeners` is set. */
@@ -26,11 +27,14 @@ export interface SharedListener {
   readonly port: number
   /** The brokers that advertise this address. */
   readonly nodeIds: readonly NodeId[]
-  /** Live brokers that advertise another one. That is a mistake, or a rolling change that is not finished. */
+  /** Live brokers that advertise a different address. That is a misconfiguration, or an unfinished rolling change. */
   readonly others: readonly NodeId[]
 }
 
-/** Null unless all brokers with the listener, up or down, advertise one address, or at least two live brokers do. */
+/**
+ * A listener is shared if all brokers that have it, up or down, advertise one address, or if at least two live brokers
+ * do. Returns null otherwise.
+ */
 export function sharedListener(listener: string, nodes: readonly Advertiser[]): SharedListener | null {
   const brokers = nodes.filter(node => hasBrokerRole(node) && node.addresses.length > 0)
   if (brokers.length < 2) return null
@@ -39,7 +43,7 @@ export function sharedListener(listener: string, nodes: readonly Advertiser[]): 
     return address === undefined ? [] : [{ ...address, nodeId, isUp }]
   })
   const groups = [...Map.groupBy(advertised, ({ host, port }) => `${host.toLowerCase()} ${port}`).values()]
-  // A broker that is down may have left its address to its successor.
+  // Count only live brokers here, because a broker that is down may have left its address to its replacement.
   const sharing = groups.length === 1 ? groups[0] : groups.find(group => group.filter(one => one.isUp).length > 1)
   if (sharing === undefined) return null
   const { host, port } = sharing[0] as NodeAddress
@@ -55,11 +59,11 @@ export function sharedListeners(nodes: readonly Advertiser[]): SharedListener[] 
   return [...new Set(names)].flatMap(name => sharedListener(name, nodes) ?? [])
 }
 
-/** A node without named listeners has one for all clients. */
+/** A node without named listeners uses its one Kafka listener for all clients. */
 export function addressFor(listener: string, addresses: readonly NodeAddress[]): NodeAddress | undefined {
   const wanted = addresses.some(isNamed) ? listener : firstListener
   return addresses.find(({ name }) => name === wanted)
 }
 
-/** Names from `listeners` are in capitals. */
+/** Listener names from the `listeners` config are in upper case. */
 const isNamed = ({ name }: NodeAddress) => name === name.toUpperCase()

@@ -1,6 +1,7 @@
 /**
- * The whole metadata as one record (docs/formats/metadata.md): what a follower that lags gets from the leader, and what lies in
- * the file `metadata` together with Raft's place in it. A restore is equal to what was saved, byte for byte.
+ * The metadata snapshot: the whole state as one record (docs/formats/metadata.md). The leader sends it to a follower
+ * that lags, and the file `metadata` stores it with its position in the Raft log. A restored state equals the saved
+ * one, byte for byte.
  */
 
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
@@ -67,17 +68,17 @@ import { mechanismsByNumber, type SecurityState, type User } from './security-st
 
 const segmentStates: readonly SegmentState[] = ['open', 'sealed', 'deleting', 'sealing']
 
-/** Version 0 is of one node by itself; it is a part of version 0 of the file. */
+/** Version 0 is the format of standalone brokers from before clusters. It appears only within version 0 of the file. */
 const segmentTable = struct({
   id: segmentId,
   base: offset,
-  /** -1 while it is not sealed. */
+  /** -1 until the segment is sealed. */
   end: offset,
   state: int8,
   writer: nodeId,
   writerIncarnation: since(1, int64, 0),
   writeEpoch: int64,
-  /** -1 where no recovery began. */
+  /** -1 if no recovery has begun. */
   recoveryEpoch: since(1, int64, -1),
   leaderEpoch,
   nodes: until(0, array(nodeId), []),
@@ -90,9 +91,9 @@ const segmentTable = struct({
   archive: since(1, array(archivedRange), []),
   createdAtMs: int64,
   sealReason: since(1, sealReason, 'none'),
-  /** 0 where it is not stored. */
+  /** 0 if the segment is not diskless. */
   journal: tagged(0, 1, int64, 0),
-  /** 0 and -1 where it has none. */
+  /** `originId` is 0 and `cleanedTo` is -1 if the segment has none. */
   originId: tagged(1, 1, segmentId, 0 as SegmentId),
   cleanedTo: tagged(2, 1, offset, -1 as Segment['base']),
 })
@@ -136,7 +137,7 @@ const topicTable = struct({
       leaderEpoch,
       logStartOffset: offset,
       chain: array(segmentTable),
-      /** Tags, so that programs without them read what has none. */
+      /** These are tagged fields, so that older releases can still read partitions without an assignment. */
       assignment: tagged(0, 1, array(nodeId), []),
       movedFrom: tagged(1, 1, array(nodeId), []),
     }),
@@ -161,7 +162,10 @@ const stateHead = {
   nodes: array(nodeTable),
 }
 
-/** The state by itself. Version 2 is written from the feature level on at which every program knows it. */
+/**
+ * The state alone, without Raft's fields. Version 2 is written only from the feature level at which every node can read
+ * it.
+ */
 export const metadataState = message({
   name: 'MetadataState',
   ...onDisk,
@@ -190,7 +194,7 @@ export const metadataState = message({
   },
 })
 
-/** The file: Raft's place in its log, and the state there. */
+/** The file `metadata`: a position in the Raft log, and the state at that position. */
 export const metadataFile = message({
   name: 'Metadata',
   ...onDisk,
@@ -199,7 +203,7 @@ export const metadataFile = message({
     /** The last entry of the Raft log that this state includes. */
     lastIndex: int64,
     lastTerm: int64,
-    /** Raft's term and vote when it was saved. */
+    /** Raft's term and vote when the file was saved. */
     term: int64,
     votedFor: int32,
     nextSegmentId: until(0, int64, 0),
@@ -207,11 +211,14 @@ export const metadataFile = message({
     nodes: until(0, array(nodeTable), []),
     topics: until(0, array(topicTable), []),
     outcomes: until(0, array(outcomeTable), []),
-    /** Who belonged to the group there. */
+    /** The Raft membership at `lastIndex`. */
     membership: since(1, array(struct({ nodeId, diskId, isVoter: bool })), []),
-    /** The version and the bytes of the state's own record. */
+    /** The encoded `metadataState`, prefixed with its version. */
     state: since(1, bytes),
-    /** Came from another member: the journal's entries up to this number are of a log that it replaces. */
+    /**
+     * Set if the snapshot came from another member. Journal entries up to this sequence number belong to the log that
+     * it replaces.
+     */
     replacesThrough: tagged(0, 1, int64, -1),
   },
 })
@@ -219,18 +226,18 @@ export const metadataFile = message({
 type StateBody = Body<typeof metadataState>
 type StateDraft = Draft<typeof metadataState>
 
-/** What the file says about Raft besides the snapshot. */
+/** The decoded contents of the file `metadata`: Raft's fields and the encoded state. */
 export interface SavedMetadata {
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
   readonly hardState: HardState
-  /** Null in a file of a node by itself. */
+  /** Null in a standalone broker's file from before clusters. */
   readonly membership: Membership | null
-  /** As `encodeMetadata` makes it. */
+  /** In the format of `encodeMetadata`. */
   readonly state: Buffer
 }
 
-/** The version of the record, then the record. */
+/** Encodes the state as a two-byte version followed by the record. */
 export function encodeMetadata(metadata: Metadata): Buffer {
   const { version, prefix } = formatOf(metadata)
   return Buffer.concat([prefix, encodeRecord(metadataState, draftOf(metadata), version)])
@@ -239,7 +246,10 @@ export function encodeMetadata(metadata: Metadata): Buffer {
 const longArrays = ['topics', 'partitions', 'chain']
 const longEncoders = new Map<number, ReturnType<typeof longRecordEncoder<typeof metadataState>>>()
 
-/** The same bytes, of the state as it is at this call: commands may be applied between the steps. */
+/**
+ * Like `encodeMetadata`, but incremental. It encodes the state as of this call, so commands may be applied between the
+ * steps.
+ */
 export function encodeMetadataInSteps(metadata: Metadata): Steps<Buffer> {
   const { version, prefix } = formatOf(metadata)
   const encode = longEncoders.get(version) ?? longRecordEncoder(metadataState, version, longArrays)
@@ -256,7 +266,8 @@ function formatOf({ featureLevel }: Metadata): { readonly version: number; reado
 
 export function decodeMetadata(encoded: Buffer): Metadata {
   const known = decodedOnce.get(encoded)
-  // Who asks twice, as a start does, is not kept waiting; what both have of it is never changed.
+  // Startup decodes the same buffer twice, so the first result is cached. The records that both results share are
+  // immutable.
   if (known !== undefined) {
     decodedOnce.delete(encoded)
     return restore(known)
@@ -267,7 +278,7 @@ export function decodeMetadata(encoded: Buffer): Metadata {
   return restore(decoded)
 }
 
-/** Only the topics, of bytes whose checksum was verified. */
+/** Incrementally decodes only the topics. The caller must have verified the checksum of `encoded`. */
 export function* decodeTopicsInSteps(encoded: Buffer): Steps<Map<TopicId, Topic>> {
   const state = yield* decodeLongRecord(metadataState, versionOf(encoded), longArrays, encoded.subarray(2))
   checkLevel(state)
@@ -285,7 +296,7 @@ export function* decodeTopicsInSteps(encoded: Buffer): Steps<Map<TopicId, Topic>
   return topics
 }
 
-/** The last command whose outcome the metadata remember. */
+/** The request id of the last command whose outcome the snapshot remembers. */
 export function lastRequestIn(encoded: Buffer): TopicId | undefined {
   const { outcomes } = decodeSound(metadataState, encoded.subarray(2), 'the metadata', versionOf(encoded))
   return outcomes.at(-1)?.requestId
@@ -304,7 +315,10 @@ function versionOf(encoded: Buffer): number {
   return version
 }
 
-/** How often a node has started, as far as the metadata know. The nodes come first there: the rest, which may be long, is not read. */
+/**
+ * A node's incarnation (its number of starts) according to a snapshot. Nodes come first in the encoding, so the
+ * potentially long rest is not read.
+ */
 export function startsIn(encoded: Buffer, id: NodeId): number {
   const head = message({ name: 'MetadataState', ...onDisk, versions: metadataState.versions, body: stateHead })
   const state = readHead(head, versionOf(encoded), new WireReader(ropeOf(encoded.subarray(2))))
@@ -312,7 +326,7 @@ export function startsIn(encoded: Buffer, id: NodeId): number {
   return state.nodes.find(node => node.id === id)?.incarnation ?? 0
 }
 
-/** What is written to the file for a snapshot of Raft's. */
+/** Converts a Raft snapshot to the contents of the file `metadata`. */
 export function toFile(
   { index, term: lastTerm, membership, data }: Snapshot,
   { term, votedFor }: HardState,
@@ -341,7 +355,10 @@ export function fromFile(file: Body<typeof metadataFile>): SavedMetadata {
   }
 }
 
-/** It shares only records that never change. */
+/**
+ * Captures the state for encoding. The draft shares only immutable records with it, so later commands do not affect the
+ * draft.
+ */
 function draftOf(metadata: Metadata): StateDraft {
   return {
     featureLevel: metadata.featureLevel,
@@ -452,7 +469,9 @@ function restoreSecurity(security: SecurityState, { users, acls, quotas }: State
   }
 }
 
-/** All copies are at the node that wrote them, complete as far as they are sealed. */
+/**
+ * Restores a version 0 file. Each segment's only replica is on its writer, and is complete if the segment is sealed.
+ */
 function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
   const nodes = new Map(file.nodes.map(node => [node.id, node]))
   const topics = file.topics.map(topic => ({
@@ -515,7 +534,7 @@ function fromSegment(segment: Segment) {
 }
 
 function toSegment(row: StateBody['topics'][number]['partitions'][number]['chain'][number]): Segment {
-  // There may be very many: named one by one they cost a fraction of what a rest of properties does.
+  // There may be very many segments, and listing the fields costs a fraction of what rest and spread syntax would.
   return {
     id: row.id,
     base: row.base,

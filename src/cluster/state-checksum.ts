@@ -1,9 +1,10 @@
 /**
- * A checksum of the whole metadata, to tell copies apart that should be the same. It is a sum of one digest per topic,
- * partition and remembered outcome, so the order of changes does not matter; what changed since the last time is taken out as
- * it was and put in as it is. So it may be taken often: it costs as much as has changed, not as much as there is.
+ * A checksum of the whole metadata, to detect nodes whose states have diverged. It is a sum of one digest per topic,
+ * partition and remembered outcome, so the order of changes does not matter. A change subtracts the old digest and adds
+ * the new one. The cost is therefore proportional to the changes, not to the state's size, and the checksum may be
+ * taken often.
  *
- * The digests mix numbers and text by 32-bit arithmetic. They find faults of programs, not forgeries.
+ * The digests mix numbers and text with 32-bit arithmetic. They detect bugs, not tampering.
  */
 
 import type { TopicId } from '../base/ids.ts'
@@ -17,19 +18,25 @@ interface Unsummed {
   readonly record: Partition | null
 }
 
-/** Of the first sum, at a time: some milliseconds. */
+/** How many segments one call adds to the initial sum. That takes a few milliseconds. */
 const backlogSegmentsMax = 10_000
 
 export class StateChecksum {
   #sum = 0
-  /** Until then changes of topics and partitions are not noted: the first sum goes through all, and a node by itself takes none. */
+  /**
+   * Changes of topics and partitions are tracked only after the first checksum. That one scans everything anyway, and a
+   * standalone broker never takes one.
+   */
   #wasTaken = false
-  /** What was changed since the sum was taken, as it was then. */
+  /** The topics that changed since the last checksum, with their old values. */
   readonly #topics = new Map<TopicId, Topic | null>()
-  /** What was changed since then, as it is now; and what the first sum has not come to yet. */
+  /**
+   * The partitions that changed since the last checksum, with their new values. `#backlog` has those that the initial
+   * sum has not reached yet.
+   */
   readonly #partitions = new Map<PartitionKey, Unsummed>()
   readonly #backlog = new Map<PartitionKey, Unsummed>()
-  /** What each partition has in the sum. */
+  /** Each partition's current contribution to the sum. */
   readonly #digests = new Map<PartitionKey, number>()
 
   topicChanged(id: TopicId, before: Topic | null): void {
@@ -51,22 +58,22 @@ export class StateChecksum {
     this.#add(-digestOfOutcome(requestId, outcome))
   }
 
-  /** `sign` is 1 for an object that comes on the list and -1 for one that goes. */
+  /** `sign` is 1 if the object is added to the condemned list, and -1 if it is removed. */
   condemned(key: string, applied: number, sign: 1 | -1): void {
     this.#add(sign * mix(mixText(5, key), applied))
   }
 
-  /** Of a user, a rule or a quota; `sign` as above. */
+  /** Accounts for a user, an ACL or a quota that is added (1) or removed (-1). */
   secured(entry: string, sign: 1 | -1): void {
     this.#add(sign * mixText(6, entry))
   }
 
-  /** Of the configs of one group; `sign` as above. */
+  /** Accounts for one group's configs being added (1) or removed (-1). */
   groupConfigured(entry: string, sign: 1 | -1): void {
     this.#add(sign * mixText(8, entry))
   }
 
-  /** Null while the first sum of a large state is not complete: each call takes it further. */
+  /** Returns null while the initial sum of a large state is incomplete. Each call advances it. */
   ifQuick(metadata: Metadata): number | null {
     this.#update(metadata, backlogSegmentsMax)
     return this.#backlog.size === 0 ? this.of(metadata) : null
@@ -114,7 +121,7 @@ export class StateChecksum {
   }
 }
 
-/** Nodes are few. */
+/** Recomputed in full each time, which is cheap because there are few nodes. */
 function digestOfCounters(metadata: Metadata): number {
   const { nextSegmentId, nextProducerId, featureLevel, applied } = metadata
   let digest = mixAll(1, [nextSegmentId, nextProducerId, featureLevel, applied])
@@ -134,14 +141,14 @@ function digestOfCounters(metadata: Metadata): number {
   for (const nodeId of metadata.departedNodes) digest = mix(digest, nodeId)
   for (const journal of metadata.journals.records.values()) digest = mix(digest, digestOfJournal(journal))
   const { version, scopes } = metadata.brokerConfigs
-  // Earlier releases come to the same checksum as long as no broker config was ever changed.
+  // Earlier releases compute the same checksum as long as no broker config was ever changed.
   if (version > 0) digest = mix(digest, version)
   for (const [scope, configs] of scopes) {
     digest = mix(digest, scope)
     for (const [name, value] of configs) digest = mixText(mixText(digest, name), value)
   }
   if (metadata.isStateless) digest = mixText(digest, 'stateless')
-  // Programs that know of no store come to the same where there is none.
+  // Releases without tiered storage compute the same checksum as long as there is no object store.
   const { storeUrl, era, restoredFrom } = metadata
   return storeUrl === '' && era === 0 ? digest : mixAll(mixText(digest, storeUrl), [era, restoredFrom])
 }
@@ -171,7 +178,7 @@ function digestOfPartition({ topicId, index }: PartitionId, partition: Partition
   let digest = mixAll(mixText(3, topicId), [index, version, nextEpoch, leaderEpoch, logStartOffset])
   digest = mixText(mixAll(digest, [config.replicas, config.minInsync, +config.uncleanSeal]), config.flush)
   for (const segment of chain) digest = mixSegment(digest, segment)
-  // Programs that know of no assignments come to the same where there are none.
+  // Releases without assignments compute the same checksum as long as there are none.
   if (assignment.length > 0) digest = mixAll(mixAll(digest, assignment), [-1, ...movedFrom])
   return digest
 }
@@ -207,7 +214,7 @@ function mixAll(seed: number, values: readonly number[]): number {
   return digest
 }
 
-/** Of a safe integer: its lower and its upper half. */
+/** Mixes in a safe integer as its lower and upper 32 bits. */
 function mix(digest: number, value: number): number {
   const high = Math.floor(value / 0x1_0000_0000)
   return mix32(mix32(digest, value | 0), high | 0)

@@ -9,7 +9,7 @@ import { oneCopy } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { replicationOf } from './replication.ts'
 
-/** Of one topic: more than any cluster could serve, and little enough to make at once. */
+/** The limit per topic: more than any cluster could serve, but few enough to create in one command. */
 const partitionsMax = 100_000
 
 export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'>): Outcome {
@@ -34,7 +34,7 @@ export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'
   return done()
 }
 
-/** At another version of the topic it changes nothing, so that one which was applied before is not applied again. */
+/** Refused if the topic's version has changed, so a command that was applied before is not applied again. */
 export function createPartitions(metadata: Metadata, command: CommandOf<'createPartitions'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
@@ -49,12 +49,12 @@ export function createPartitions(metadata: Metadata, command: CommandOf<'createP
   return done()
 }
 
-/** Its nodes empty their data directories, so no record may depend on one. */
+/** A stateless cluster's nodes empty their data directories, so no record may depend on a local disk. */
 function whyNotStateless({ isStateless }: Metadata, { flush }: Topic['replication']): Refused | null {
   return isStateless && flush !== 'store' ? refused('INVALID', 'a stateless cluster has only diskless topics') : null
 }
 
-/** A topic at the version that was seen. */
+/** Returns the topic if it is still at the version that the proposer saw. */
 function topicAt(
   metadata: Metadata,
   { topicId, version }: { readonly topicId: TopicId; readonly version: number },
@@ -71,13 +71,16 @@ export function configureTopic(metadata: Metadata, command: CommandOf<'configure
   const refusal = whyNotReplicated(replication) ?? whyNotStateless(metadata, replication)
   if (refusal !== null) return refusal
   const configs = new Map(command.configs.map(config => [config.name, config.value]))
-  // Another number of copies is the cluster's to place.
+  // A new replication factor drops the assignments, and the cluster places the replicas.
   const isPlacedAnew = replication.replicas !== topic.replication.replicas
   metadata.setPartitions({ ...topic, configs, replication }, one => (isPlacedAnew ? unassigned(one) : { ...one }))
   return done()
 }
 
-/** All or none of them: a topic whose partitions are all assigned to so many nodes has that many copies from now on. */
+/**
+ * Applies all of the assignments or none. If all partitions end up assigned to the same number of nodes, that becomes
+ * the topic's replication factor.
+ */
 export function assignReplicas(metadata: Metadata, command: CommandOf<'assignReplicas'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
@@ -94,7 +97,7 @@ export function assignReplicas(metadata: Metadata, command: CommandOf<'assignRep
   return done()
 }
 
-/** A reassignment that is under way ends where it is. Each partition then wants the topic's number of replicas. */
+/** A reassignment in progress stops where it is. Each partition then uses the topic's replication factor. */
 export function unassignReplicas(metadata: Metadata, command: CommandOf<'unassignReplicas'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
@@ -104,7 +107,7 @@ export function unassignReplicas(metadata: Metadata, command: CommandOf<'unassig
 
 const unassigned = (partition: Partition): Partition => ({ ...partition, assignment: [], movedFrom: [] })
 
-/** New partitions `[from, to)` of a topic. One without a placement gets its first segment later. */
+/** Creates the partitions `[from, to)` of a topic. A partition without a placement gets its first segment later. */
 function openPlaced(
   metadata: Metadata,
   command: Pick<CommandOf<'createTopic'>, 'placements' | 'nowMs' | 'assignments'>,
@@ -153,7 +156,7 @@ function openOneCopies(
   })
 }
 
-/** Of each partition that is named its nodes. */
+/** Validates the assignments, and returns the nodes of each listed partition. */
 function readAssignments(
   metadata: Metadata,
   assignments: CommandOf<'assignReplicas'>['assignments'],
@@ -174,7 +177,7 @@ function readAssignments(
 }
 
 export function changeContext({ nodes, nextSegmentId, journals }: Metadata, nowMs: number): ChangeContext {
-  // A journal that this command begins has no record until the command is done.
+  // Track the journals that this command begins, because they have no record until the command is done.
   const begun = new Map<NodeId, number>()
   const journalOf = ({ writer, writerIncarnation }: Placement, fresh: SegmentId) => {
     const id = begun.get(writer) ?? journals.openOf(writer, writerIncarnation)?.id ?? fresh

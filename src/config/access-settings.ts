@@ -4,7 +4,7 @@ import type { MeterSettings } from '../security/rate-meter.ts'
 export interface AccessSettings {
   /** `authorizer.class.name` */
   readonly hasAuthorizer: boolean
-  /** `super.users`: principals whom no rule stops. */
+  /** `super.users`: the principals to which no ACL applies. */
   readonly superUsers: ReadonlySet<string>
   /** `allow.everyone.if.no.acl.found` */
   readonly isOpenWithoutRules: boolean

@@ -1,6 +1,7 @@
 /**
- * Every config of brokers that is not already a topic's default (those follow from `topic-config-table.ts`). They are set at the
- * start; to those whose value is a fact of the running node (`log.dirs`) an option leads, and tools are told the fact.
+ * All broker configs other than the defaults of topic configs, which are derived from `topic-config-table.ts`. They are
+ * set at startup. Configs that describe the running node, such as `log.dirs`, are set through a command-line option,
+ * and tools are shown the actual value.
  */
 
 import { groupBrokerConfigTable } from './group-config-table.ts'
@@ -87,8 +88,9 @@ const otherConfigs = [
     type: 'int',
     default: '0',
     min: 0,
-    // Kafka's own default is 3000, so that members started one after another on many machines meet in the first rebalance.
-    // On one node that is three seconds of silence at the start of every program, and saves a rebalance of milliseconds.
+    // Kafka's default is 3000, so that members that start one after another on many machines join the same first
+    // rebalance. On one node that delays every program's start by three seconds, to save a rebalance that takes
+    // milliseconds.
     doc: 'How long a new group waits for more members before its first rebalance. The default is 0 (Kafka: 3000), because on one node another rebalance costs less than the wait.',
   },
   {
@@ -570,7 +572,7 @@ const otherConfigs = [
   },
 ] as const satisfies readonly ConfigDefinition[]
 
-/** In order of name. */
+/** Sorted by name. */
 export const brokerConfigTable = [...otherConfigs, ...groupBrokerConfigTable, ...securityConfigTable].sort((a, b) =>
   a.name < b.name ? -1 : 1,
 )

@@ -2,11 +2,11 @@
 export interface CompactionSettings {
   /** `log.cleaner.enable` */
   readonly isOn: boolean
-  /** `log.cleaner.backoff.ms`: between two looks, when there was nothing to do. */
+  /** `log.cleaner.backoff.ms`: the pause before the next check when there was nothing to compact. */
   readonly idleMs: number
-  /** `log.cleaner.dedupe.buffer.size`: memory for keys, taken for a round and given back behind it. */
+  /** `log.cleaner.dedupe.buffer.size`: memory for the key map, allocated for a round and released after it. */
   readonly mapBytesMax: number
-  /** For simulations: a segment that another node was sending is given up after so long without a word. */
+  /** For simulations: the transfer of a segment from another node is abandoned after this long without a message. */
   readonly silentMsMax?: number
 }
 
@@ -15,6 +15,6 @@ export const compactionSettings: CompactionSettings = { isOn: true, idleMs: 15_0
 export interface ScrubSettings {
   /** `tidelog.scrub.bytes.per.second`; 0 turns the scrubber off. */
   readonly bytesPerSecond: number
-  /** `tidelog.scrub.interval.ms`: the least time from the start of one pass to the start of the next. */
+  /** `tidelog.scrub.interval.ms`: the minimum time from the start of one pass to the start of the next. */
   readonly intervalMs: number
 }

@@ -1,9 +1,9 @@
 /**
- * What the rows of the config tables mean: values are parsed and checked, broker configs become `BrokerSettings`, and a topic's
- * overrides over the broker's defaults become the `TopicSettings` that the engine reads.
+ * Interprets the config tables. Parses and validates values, turns broker configs into `BrokerSettings`, and merges a
+ * topic's overrides with the broker's defaults into the `TopicSettings` that the engine reads.
  *
- * Texts are what tools see and what is stored; numbers are derived from them. A long past 2^53 becomes the largest exact
- * number, which as a limit means the same: none.
+ * Values are stored and shown to tools as text, and numbers are derived from that text. A long above 2^53 becomes the
+ * largest safe integer, which still means "no limit".
  */
 import { TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
@@ -24,27 +24,27 @@ import {
 } from './topic-config-table.ts'
 import { type CompressionType, compressionTypes, type TopicSettings } from './topic-settings.ts'
 
-/** The broker's own settings, as the code reads them. */
+/** The broker's own configs, parsed. */
 export interface BrokerSettings {
   readonly autoCreateTopics: boolean
   readonly partitionsDefault: number
   readonly replicationFactorDefault: number
   readonly deleteTopics: boolean
-  /** null when no rack was set. */
+  /** Null if no rack is set. */
   readonly rack: string | null
-  /** Whether a leader sends consumers to a follower in their rack. */
+  /** Whether a leader redirects consumers to a follower in their rack. */
   readonly followersServe: boolean
-  /** The zone of a listener's clients, by the listener's name in capitals. */
+  /** The zone of each listener's clients, by the listener's name in upper case. */
   readonly listenerZones: ReadonlyMap<string, string>
   readonly forwardsProduce: boolean
   readonly requestBytesMax: number
-  /** -1 for never. */
+  /** -1 if idle connections are never closed. */
   readonly connectionIdleMsMax: number
-  /** 0 for no limit. */
+  /** `connections.max.reauth.ms`: the time after which a client must re-authenticate. 0 for no limit. */
   readonly sessionMsMax: number
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
-  /** New ones, a second. */
+  /** `max.connection.creation.rate`: the limit on new connections per second. */
   readonly arrivalsPerSecondMax: number
   readonly fetchBytesMax: number
   readonly fetchWaitMsMax: number
@@ -73,28 +73,28 @@ export interface BrokerSettings {
   readonly offsetsRetentionMs: number
   readonly offsetsRetentionCheckIntervalMs: number
   readonly offsetsTopicPartitions: number
-  /** As many replicas as there are nodes where these are fewer. */
+  /** Capped at the number of nodes when it is used. */
   readonly offsetsTopicReplicationFactor: number
   readonly offsetsTopicSegmentBytes: number
   readonly transactionTimeoutMsMax: number
   readonly transactionalIdExpirationMs: number
   readonly transactionTopicPartitions: number
-  /** These two are bounded by the number of nodes. */
+  /** This and the next setting are capped at the number of nodes when they are used. */
   readonly transactionTopicReplicationFactor: number
   readonly transactionTopicMinInsyncReplicas: number
   readonly transactionTopicSegmentBytes: number
   readonly archive: ArchiveSettings
   readonly access: AccessSettings
-  /** Null: nobody logs in by a token. */
+  /** Null if OAUTHBEARER authentication is not configured. */
   readonly tokens: TokenSettings | null
   readonly quotas: QuotaSettings
   readonly failedLoginDelayMs: number
   readonly saslMechanisms: readonly SaslMechanism[]
 }
 
-/** How the tokens of OAUTHBEARER are checked. */
+/** How OAUTHBEARER tokens are validated. */
 export interface TokenSettings {
-  /** Of the keys that sign them. */
+  /** The URL of the key set (JWKS) that verifies the tokens' signatures. */
   readonly keysUrl: URL
   readonly issuer: string | null
   readonly audience: readonly string[]
@@ -103,15 +103,17 @@ export interface TokenSettings {
 }
 
 export interface BrokerConfigs {
-  /** As given at the start, under Kafka's names; nothing that was left at its default. */
+  /** The configs that were set at startup, under Kafka's names. Configs left at their default are absent. */
   readonly given: ReadonlyMap<string, string>
-  /** As of the start. */
+  /** The parsed startup values, without dynamic configs. */
   readonly settings: BrokerSettings
-  /** What was set at run time (`dynamic-configs.ts`). */
+  /** The configs that were set at run time (`dynamic-configs.ts`). */
   readonly dynamic: DynamicConfigs
-  /** What a topic without overrides has, by topic config name; dynamic configs included. */
+  /** The values for a topic without overrides, by topic config name. Dynamic broker configs are included. */
   readonly topicDefaults: ReadonlyMap<TopicConfigName, TopicDefault>
-  /** What the running node knows of its own configs, by name: where it listens, where its data lies. */
+  /**
+   * The actual values of configs that describe the running node, such as its listeners and its data directory, by name.
+   */
   readonly facts: () => ReadonlyMap<string, string>
   /** The broker has an object store, so topics may use it. */
   readonly hasStore: boolean
@@ -124,7 +126,7 @@ export interface TopicDefault {
   readonly source: 'default' | 'broker' | 'dynamicDefault' | 'dynamicBroker'
 }
 
-/** The dynamic broker configs that hold for one node. */
+/** The dynamic broker configs that apply to one node. */
 export interface DynamicConfigs {
   readonly node: ReadonlyMap<string, string>
   readonly cluster: ReadonlyMap<string, string>
@@ -141,7 +143,7 @@ const dayMs = 24 * 60 * minuteMs
 
 type Value = boolean | number | string
 
-/** More than most values need: what is stored with a topic is sent with every description of it. */
+/** More than most values need. Values are limited because a topic's configs are sent with every description of it. */
 const valueCharsMax = 1_000
 
 const topicDefinitions: ReadonlyMap<string, TopicConfigDefinition> = new Map(
@@ -149,7 +151,7 @@ const topicDefinitions: ReadonlyMap<string, TopicConfigDefinition> = new Map(
 )
 const brokerDefinitions = buildBrokerDefinitions()
 
-/** The broker configs of a command line or a file (`--set name=value`). All that is wrong is reported, a sentence each. */
+/** Parses broker configs from a command line (`--set name=value`) or a file. Reports all errors, one sentence each. */
 export function parseBrokerConfigs(entries: Iterable<readonly [name: string, value: string]>): Checked<BrokerConfigs> {
   const given = new Map<string, string>()
   const errors: string[] = []
@@ -169,14 +171,16 @@ export function parseBrokerConfigs(entries: Iterable<readonly [name: string, val
   return errors.length > 0 ? { ok: false, errors } : { ok: true, value }
 }
 
-/** Broker configs that are known to be good, for tests and embedding; throws `CONFIG` otherwise. */
+/** Parses broker configs that are expected to be valid, for tests and embedding. Throws `CONFIG` if they are not. */
 export function brokerConfigs(entries: Readonly<Record<string, string>> = {}): BrokerConfigs {
   const parsed = parseBrokerConfigs(Object.entries(entries))
   if (!parsed.ok) throw new TidelogError('CONFIG', parsed.errors.join(' '))
   return parsed.value
 }
 
-/** A topic's overrides as a client gives them: what to store, or the first thing wrong as a sentence. */
+/**
+ * Validates the topic config overrides from a client. Returns the values to store, or the message for the first error.
+ */
 export function checkTopicConfigs(
   entries: Iterable<readonly [name: string, value: string | null]>,
   { hasStore }: Pick<BrokerConfigs, 'hasStore'> = { hasStore: false },
@@ -195,7 +199,10 @@ export function checkTopicConfigs(
   return { error: null, configs }
 }
 
-/** What is wrong with a topic's configs together, though each is good by itself, as a sentence; null when nothing is. */
+/**
+ * Checks individually valid topic configs against each other. Returns an error message, or null if they do not
+ * conflict.
+ */
 export function conflictIn(broker: BrokerConfigs, overrides: ReadonlyMap<string, string>): string | null {
   const [min, max] = (['min.compaction.lag.ms', 'max.compaction.lag.ms'] as const).map(name =>
     BigInt(overrides.get(name) ?? broker.topicDefaults.get(name)!.value),
@@ -208,8 +215,8 @@ export function conflictIn(broker: BrokerConfigs, overrides: ReadonlyMap<string,
 }
 
 /**
- * The settings of a topic with these overrides. Overrides were checked when they were stored; one that this version does
- * not know (the data directory was used by a newer one) is passed over.
+ * Computes the settings of a topic with these overrides. Overrides were validated when they were stored. One that this
+ * release does not know, because a newer release used the data directory, is ignored.
  */
 export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<string, string>): TopicSettings {
   const text = (name: TopicConfigName) => overrides.get(name) ?? broker.topicDefaults.get(name)!.value
@@ -226,7 +233,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     gzipLevel: number('compression.gzip.level'),
     zstdLevel: number('compression.zstd.level'),
     segmentBytes: number('segment.bytes'),
-    // Only what is sealed is compacted.
+    // Only sealed segments are compacted, so `max.compaction.lag.ms` also limits the segment's age.
     segmentMs: policies.includes('compact')
       ? Math.min(number('segment.ms'), number('max.compaction.lag.ms'))
       : number('segment.ms'),
@@ -245,7 +252,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
       overrides.has('min.insync.replicas') || broker.topicDefaults.get('min.insync.replicas')?.source !== 'default',
     allowsUncleanElection: text('unclean.leader.election.enable').toLowerCase() === 'true',
     fileDeleteDelayMs: number('file.delete.delay.ms'),
-    // Who asks for a sync of each record gets it.
+    // `flush.messages=1` or `flush.ms=0` asks for an fsync of every record, which overrides `relaxed`.
     flush:
       text('tidelog.flush') === 'relaxed' && number('flush.messages') > 1 && number('flush.ms') > 0
         ? 'relaxed'
@@ -265,27 +272,27 @@ function compressionTypeOf(text: string): CompressionType {
   return compressionTypes.find(type => type === text) ?? 'producer'
 }
 
-/** The row of a config that topics have. */
+/** The definition of a topic config, or undefined if the name is unknown. */
 export function topicDefinition(name: string): TopicConfigDefinition | undefined {
   return topicDefinitions.get(name)
 }
 
-/** The row of a config that `--set` knows. */
+/** The definition of a broker config that `--set` accepts, or undefined if the name is unknown. */
 export function brokerDefinition(name: string): ConfigDefinition | undefined {
   return brokerDefinitions.get(name)
 }
 
-/** What topics without an override have; undefined for a config that topics do not have. */
+/** The value of a topic config for topics without an override. Undefined if the name is not a topic config. */
 export function defaultOf(broker: BrokerConfigs, name: string): string | undefined {
   return broker.topicDefaults.get(name as TopicConfigName)?.value
 }
 
-/** Every config that `--set` knows, those that give topics their defaults among them, in order of name. */
+/** Every config that `--set` accepts, including the defaults of topic configs, sorted by name. */
 export function brokerDefinitionList(): readonly ConfigDefinition[] {
   return [...brokerDefinitions.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The names of what was given and does nothing, by the reason. */
+/** The configs that were set but have no effect, grouped by the reason. */
 export function unusedConfigs({ given }: BrokerConfigs): Map<string, string[]> {
   const unused = [...given.keys()].filter(name => brokerDefinitions.get(name)?.unused !== undefined)
   return Map.groupBy(unused, name => brokerDefinitions.get(name)?.unused as string)
@@ -449,7 +456,7 @@ function tokenSettings(
   }
 }
 
-/** Kafka's default, which nobody has to have set, is none of ours. */
+/** Parses `tidelog.listener.zones`, a list of `LISTENER:rack`. */
 function listenerZonesIn(text: string): ReadonlyMap<string, string> {
   const colon = (item: string) => item.indexOf(':')
   return new Map(
@@ -457,6 +464,10 @@ function listenerZonesIn(text: string): ReadonlyMap<string, string> {
   )
 }
 
+/**
+ * GSSAPI is not supported. It is Kafka's default, which the operator may never have chosen, so GSSAPI alone enables all
+ * supported mechanisms.
+ */
 function mechanismsIn(text: string): readonly SaslMechanism[] {
   const ours = listItems(text).filter(item => item !== 'GSSAPI')
   const all = brokerDefinitions.get('sasl.enabled.mechanisms')!.default!
@@ -475,12 +486,12 @@ function scaled(value: string, scale: number): string {
   return scale === 1 || toNumber(value) < 0 ? value : String(toNumber(value) * scale)
 }
 
-/** Why a config stays at its default; undefined where it does not. */
+/** Why a config cannot be changed from its default, or undefined if it can. */
 export function fixedBy({ fixed, fixedWithoutStore }: ConfigDefinition, hasStore: boolean): string | undefined {
   return fixed ?? (hasStore ? undefined : fixedWithoutStore)
 }
 
-/** What is wrong with a value, as a sentence; null when nothing is. */
+/** Validates a value. Returns an error message, or null if the value is valid. */
 export function checkValue(definition: ConfigDefinition, text: string, hasStore = false): string | null {
   const { charsMax = valueCharsMax } = definition
   if (text.length > charsMax) return `The value of ${definition.name} has more than ${charsMax} characters.`
@@ -547,7 +558,7 @@ function formOf({ items: wanted }: ConfigDefinition, items: readonly string[]): 
   return { problem: `it must be * or a list of ${wanted.form}` }
 }
 
-/** What a list is made of; what it names again is there once. */
+/** Splits a comma-separated list, and removes duplicates. */
 export function listItems(text: string): string[] {
   return text.trim() === '' ? [] : [...new Set(text.split(',').map(item => item.trim()))]
 }
@@ -567,7 +578,7 @@ function unknownTopicConfig(name: string): string {
   return `Unknown topic config name: ${shorten(name)}${nearest === null ? '.' : `; did you mean ${nearest}?`}`
 }
 
-/** What a client sent is repeated to it, but not at any length. */
+/** Truncates a client's text before it is quoted in an error message. */
 export function shorten(text: string): string {
   return text.length <= 100 ? text : `${text.slice(0, 100)}…`
 }

@@ -7,24 +7,27 @@ import { brokerDefinition } from './configs.ts'
 import { type ConfigDefinition, longMax, topicConfigTable } from './topic-config-table.ts'
 
 export interface DynamicDefinition extends ConfigDefinition {
-  /** Where it can be set, if not both for the cluster and for one node. */
+  /** Restricts the config to the cluster-wide scope or to single nodes. If absent, both are allowed. */
   readonly onlyFor?: 'cluster' | 'node'
 }
 
-/** The broker config that gives a topic config its default, by the topic config's name. Hours and minutes are read-only. */
+/**
+ * Maps each topic config to the dynamic broker config that provides its default. The variants in hours and minutes are
+ * read-only.
+ */
 export const dynamicTopicDefaults: ReadonlyMap<string, string> = new Map(
   topicConfigTable.flatMap(({ name, synonyms: [finest] }) =>
     finest === undefined || name.startsWith('tidelog.') ? [] : [[name, finest.name] as const],
   ),
 )
 
-/** As they are at the start, with these differences. */
+/** The startup configs that are also dynamic, each with the differences from its startup definition. */
 const changeable: Readonly<Record<string, Partial<DynamicDefinition>>> = {
   ...Object.fromEntries([...dynamicTopicDefaults.values()].map(name => [name, {}])),
-  // The controller writes these two into every topic's replication, so nodes must not differ.
+  // The controller writes these two into every topic's replication settings, so they must not differ between nodes.
   'min.insync.replicas': { onlyFor: 'cluster' },
   'unclean.leader.election.enable': { onlyFor: 'cluster' },
-  // The limit outlives restarts, and Kafka's admin client needs two connections to undo it.
+  // At least 2, because the limit survives restarts and Kafka's admin client needs two connections to undo it.
   'max.connections': { min: 2 },
   'max.connections.per.ip': { min: 2 },
   'max.connection.creation.rate': {},
@@ -63,7 +66,10 @@ const throttles: readonly DynamicDefinition[] = [
   },
 ]
 
-/** Tuning that has no effect here. Tools and test suites set it, so it is validated, stored and shown. */
+/**
+ * Tuning configs that have no effect in tidelog. Tools and test suites set them, so they are validated, stored and
+ * shown.
+ */
 const withoutEffect = [
   ...rowsOf(
     { type: 'int', min: 0 },
@@ -103,7 +109,7 @@ function definitionOf(name: string): ConfigDefinition {
   return definition
 }
 
-/** In order of name. */
+/** Sorted by name. */
 export const dynamicConfigTable: ReadonlyMap<string, DynamicDefinition> = new Map(
   [
     ...Object.entries(changeable).map(([name, own]) => ({ ...definitionOf(name), ...own })),

@@ -1,6 +1,6 @@
 /**
- * What dynamic broker configs mean for one node. The first of these that has a value wins, as in Kafka: the topic's own config, the
- * node's dynamic config, the cluster-wide dynamic default, the config given at the start, the built-in default.
+ * Resolves dynamic broker configs for one node. As in Kafka, the first of these that has a value wins: the topic's own
+ * config, the node's dynamic config, the cluster-wide dynamic default, the startup config, the built-in default.
  */
 import {
   type BrokerConfigs,
@@ -16,7 +16,7 @@ import {
 import { dynamicConfigTable, dynamicTopicDefaults } from './dynamic-config-table.ts'
 import { type TopicConfigName, topicConfigTable } from './topic-config-table.ts'
 
-/** The number that a dynamic config has, else the one from the start. */
+/** The numeric value of a dynamic config, or `atStart` if it is not set. */
 export function dynamicNumber({ node, cluster }: DynamicConfigs, name: string, atStart: number): number {
   const value = node.get(name) ?? cluster.get(name)
   return value === undefined ? atStart : toNumber(value)
@@ -33,13 +33,16 @@ export function topicDefaultsIn({ node, cluster }: DynamicConfigs): Map<TopicCon
   return defaults
 }
 
-/** The same configs from the start, under these dynamic ones in place of any others. */
+/** Returns `configs` with its dynamic configs replaced by `dynamic`. */
 export function withDynamic(configs: BrokerConfigs, dynamic: DynamicConfigs): BrokerConfigs {
   const atStart = topicConfigTable.map(row => [row.name, topicDefault(row, configs.given)] as const)
   return { ...configs, dynamic, topicDefaults: new Map([...atStart, ...topicDefaultsIn(dynamic)]) }
 }
 
-/** The same, always under the dynamic configs of the moment. `current` returns another object when they have changed. */
+/**
+ * Like `withDynamic`, but always reflects the current dynamic configs. `current` must return a new object after each
+ * change.
+ */
 export function liveConfigs(atStart: BrokerConfigs, current: () => DynamicConfigs): BrokerConfigs {
   let known = atStart
   return {
@@ -67,15 +70,18 @@ export function connectionQuotas({ settings, dynamic }: BrokerConfigs): Connecti
   }
 }
 
-// ── what may be set
+// ── validation
 
 export interface DynamicRefusal {
-  /** As Kafka 4.3 has them. */
+  /** The error codes that Kafka 4.3 returns in the same cases. */
   readonly error: 'INVALID_REQUEST' | 'INVALID_CONFIG'
   readonly message: string
 }
 
-/** Why a config cannot get this value at run time; null if it can. The value of a config that is refused may be a secret, and is not repeated. */
+/**
+ * Why a config cannot be set to this value at run time, or null if it can. The value of a read-only or unknown config
+ * may be a secret, so it is not quoted.
+ */
 export function whyNotDynamic(name: string, value: string, scope: 'cluster' | 'node'): DynamicRefusal | null {
   const definition = dynamicConfigTable.get(name)
   const invalid = (message: string) => ({ error: 'INVALID_REQUEST', message }) as const
@@ -91,7 +97,7 @@ export function whyNotDynamic(name: string, value: string, scope: 'cluster' | 'n
   return problem === null ? null : invalid(problem)
 }
 
-/** Begins with Kafka's words, which tools and people look for. */
+/** The message starts with Kafka's wording, which tools and users search for. */
 function whyReadOnly(name: string): string {
   const unprefixed = name.replace(/^listener\.name\.[^.]*\./, '')
   if (brokerDefinition(unprefixed) === undefined) return unknownBrokerConfig(name)

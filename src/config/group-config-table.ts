@@ -1,6 +1,6 @@
 /**
- * Every config of groups, and the broker configs that give them their defaults and bounds: Kafka's under Kafka's names, ours under
- * `tidelog.`. `group-configs.ts` gives the rows their meaning.
+ * All group configs, and the broker configs that provide their defaults and bounds. Kafka's configs keep their names,
+ * and tidelog's start with `tidelog.`. `group-configs.ts` interprets them.
  */
 import type { ConfigDefinition } from './topic-config-table.ts'
 
@@ -21,7 +21,7 @@ export interface GroupConfigDefinition extends ConfigDefinition {
 
 interface Inherited {
   readonly default: number
-  /** The least value that makes sense, whatever the broker's bounds are. */
+  /** The absolute minimum, regardless of the broker's bounds. */
   readonly min: number
   readonly lowerBound?: number
   readonly upperBound?: number
@@ -168,7 +168,7 @@ const rows = [
 
 export type GroupConfigName = (typeof rows)[number]['name']
 
-/** In order of name. */
+/** Sorted by name. */
 export const groupConfigTable: readonly GroupConfigDefinition[] = rows.toSorted((a, b) => (a.name < b.name ? -1 : 1))
 
 const sizeRow = (protocol: HeartbeatProtocol, members: number): BrokerRow => ({

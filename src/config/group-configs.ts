@@ -1,7 +1,7 @@
 /**
- * What group configs mean. A group's own value wins over the broker's dynamic config, the broker's config from the start and the
- * built-in default, in that order. A group's own value is validated against the broker's bounds when it is set, and capped to them when
- * it is read, because the bounds may differ after a restart.
+ * Interprets group configs. The order of precedence is: the group's own value, the broker's dynamic config, the
+ * broker's startup config, the built-in default. A group's own value is validated against the broker's bounds when it
+ * is set. It is also clamped to them when it is read, because the bounds may differ after a restart.
  */
 import { type BrokerConfigs, brokerDefinition, checkValue, listItems, shorten, toNumber } from './configs.ts'
 import {
@@ -13,7 +13,7 @@ import {
 import { nearestName } from './nearest-name.ts'
 import { topicNameProblem } from './topic-names.ts'
 
-/** The configs of one group, for whichever kind it is, together with the broker's limits for groups. */
+/** One group's configs for each type of group, together with the broker's limits for groups. */
 export interface GroupConfig {
   readonly consumer: ConsumerGroupConfig
   readonly share: ShareGroupConfig
@@ -34,9 +34,9 @@ export type ConsumerAssignorName = (typeof consumerAssignorNames)[number]
 export interface ConsumerGroupConfig extends MembershipConfig {
   /** Never empty; the first is the default. */
   readonly assignors: readonly ConsumerAssignorName[]
-  /** `group.consumer.migration.policy` lets a classic group with members become a consumer group. */
+  /** Whether `group.consumer.migration.policy` lets a classic group with members become a consumer group. */
   readonly allowsUpgrade: boolean
-  /** The same setting lets a classic member join a consumer group that has none. */
+  /** Whether the same config lets a classic member join a consumer group that has no classic members yet. */
   readonly allowsMixing: boolean
 }
 
@@ -47,10 +47,13 @@ export type ShareOffsetReset =
 export interface ShareGroupConfig extends MembershipConfig {
   readonly deliveryCountLimit: number
   readonly lockDurationMs: number
-  /** Of one partition. */
+  /** The maximum number of locked records per partition. */
   readonly locksMax: number
   readonly offsetReset: ShareOffsetReset
-  /** Null if the group has no value of its own: then it depends on who began the group. */
+  /**
+   * Null if the group has no value of its own. The isolation level then depends on which kind of client created the
+   * group.
+   */
   readonly readsCommitted: boolean | null
   readonly allowsRenewal: boolean
   readonly backoffMs: number
@@ -59,14 +62,16 @@ export interface ShareGroupConfig extends MembershipConfig {
   readonly order: 'none' | 'key'
   /** Null for a group without a dead letter topic. */
   readonly deadLetters: DeadLetterConfig | null
-  /** Of the broker, for all groups together. */
+  /** The broker's limit on share sessions, for all groups together. */
   readonly sessionsMax: number
 }
 
 export interface DeadLetterConfig {
   readonly topic: string
   readonly copiesRecord: boolean
-  /** What the broker requires the topic's name to begin with. As in Kafka, this is checked when a letter is written. */
+  /**
+   * The prefix that the broker requires of the topic's name. As in Kafka, it is checked when a dead letter is written.
+   */
   readonly requiredPrefix: string
   readonly createsTopic: boolean
 }
@@ -82,7 +87,7 @@ export type BrokerLayers = Pick<BrokerConfigs, 'given' | 'dynamic'>
 const definitions: ReadonlyMap<string, GroupConfigDefinition> = new Map(groupConfigTable.map(row => [row.name, row]))
 const protocols: readonly HeartbeatProtocol[] = ['consumer', 'share', 'streams']
 
-/** Overrides were validated when they were stored. One that this version does not know is ignored. */
+/** Overrides were validated when they were stored. One that this release does not know is ignored. */
 export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map()): GroupConfig {
   const text = (name: GroupConfigName) => effectiveValue(broker, overrides, definitions.get(name)!)
   const number = (name: GroupConfigName) => toNumber(text(name))
@@ -91,7 +96,8 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
     const intervalMs = number(`${protocol}.heartbeat.interval.ms`)
     return {
       sessionTimeoutMs,
-      // Earlier releases started with any combination of the broker's two configs, so this one does, too.
+      // Correct an interval that is too long instead of refusing to start, because earlier releases accepted any
+      // combination of the two broker configs.
       heartbeatIntervalMs: intervalMs < sessionTimeoutMs ? intervalMs : Math.ceil(sessionTimeoutMs / 3),
       assignmentIntervalMs: number(`${protocol}.assignment.interval.ms`),
       sizeMax: toNumber(brokerValue(broker, `group.${protocol}.max.size`)),
@@ -139,7 +145,7 @@ export function groupDefinition(name: string): GroupConfigDefinition | undefined
   return definitions.get(name)
 }
 
-/** The value that holds for a group with these overrides. */
+/** The value that applies to a group with these overrides. */
 export function effectiveValue(broker: BrokerLayers, overrides: Overrides, row: GroupConfigDefinition): string {
   const own = overrides.get(row.name)
   if (own === undefined) return row.synonym === undefined ? row.default : brokerValue(broker, row.synonym)
@@ -147,7 +153,7 @@ export function effectiveValue(broker: BrokerLayers, overrides: Overrides, row: 
   return Number(own) > max ? String(max) : Number(own) < min ? String(min) : own
 }
 
-/** Why a group config cannot be set to this value, as a sentence; null if it can. */
+/** Returns an error message if the group config cannot be set to this value, or null if it can. */
 export function groupConfigProblem(broker: BrokerLayers, name: string, text: string): string | null {
   const row = definitions.get(name)
   if (row === undefined) {
@@ -160,7 +166,10 @@ export function groupConfigProblem(broker: BrokerLayers, name: string, text: str
   return problem === null ? null : `Invalid value '${shorten(text)}' for ${name}: ${problem}`
 }
 
-/** What is wrong with a group's valid overrides together, as a sentence; null if nothing is. */
+/**
+ * Checks a group's individually valid overrides against each other. Returns an error message, or null if they do not
+ * conflict.
+ */
 export function groupConfigConflict(broker: BrokerLayers, overrides: Overrides): string | null {
   const number = (name: GroupConfigName) => toNumber(effectiveValue(broker, overrides, definitions.get(name)!))
   for (const protocol of protocols) {
@@ -198,7 +207,7 @@ function brokerValue({ dynamic, given }: BrokerLayers, name: string): string {
 
 const isTrue = (text: string) => text.toLowerCase() === 'true'
 
-/** Kafka also takes the class names of its assignors. */
+/** Kafka also accepts the class names of its assignors. */
 function assignorsIn(text: string): readonly ConsumerAssignorName[] {
   const names = listItems(text).map(item =>
     item.replace(/^org\.apache\.kafka\.coordinator\.group\.assignor\.(\w+)Assignor$/, '$1').toLowerCase(),
@@ -207,7 +216,10 @@ function assignorsIn(text: string): readonly ConsumerAssignorName[] {
   return known.length > 0 ? known : consumerAssignorNames
 }
 
-/** Days, hours, minutes and seconds, as Java's `Duration` reads them; at least one of them, and none negative. */
+/**
+ * An ISO 8601 duration as Java's `Duration` parses it: days, hours, minutes and seconds. At least one is required, and
+ * none may be negative.
+ */
 const durationPattern =
   /^\+?P(?!$)(?:(\d{1,9})D)?(?:T(?!$)(?:(\d{1,9})H)?(?:(\d{1,12})M)?(?:(\d{1,12}(?:[.,]\d{0,9})?)S)?)?$/i
 

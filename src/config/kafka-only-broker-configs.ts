@@ -1,11 +1,12 @@
 /**
- * Configs of Apache Kafka 4.3's brokers that nothing here corresponds to, by the reason. Whoever brings a Kafka broker's
- * configuration along brings some of them: those that only tune are taken, shown as given, and do nothing; those that
- * promise something (encryption, limits, code of one's own) are refused, so that nobody relies on what is not there.
+ * Broker configs of Apache Kafka 4.3 that have no counterpart in tidelog, grouped by the reason. Operators who reuse a
+ * Kafka broker's configuration bring some of them along. Those that only tune are accepted and shown, but have no
+ * effect. Those that promise something (encryption, limits, custom code) are refused, so that an operator cannot rely
+ * on a feature that is missing.
  */
 import type { ConfigDefinition } from './topic-config-table.ts'
 
-/** Names by the reason why they have no effect. */
+/** Config names, grouped by the reason why they have no effect. */
 const unused: Readonly<Record<string, string>> = {
   'requests are handled by one event loop': `background.threads group.coordinator.background.threads
     group.coordinator.threads num.io.threads num.network.threads share.coordinator.threads`,
@@ -63,7 +64,7 @@ const unused: Readonly<Record<string, string>> = {
   'two-phase commit is not supported yet': 'transaction.two.phase.commit.enable',
 }
 
-/** Names by the reason why they cannot be set. */
+/** Config names, grouped by the reason why they cannot be set. */
 const refused: Readonly<Record<string, string>> = {
   'it is set with --data-dir DIR': 'log.dir',
   'it is generated at the first start': 'broker.id',

@@ -1,9 +1,10 @@
 /**
- * What min.insync.replicas comes to. Where neither the topic nor the broker sets it, it is a majority of three replicas and more, and 1 of
- * fewer.
+ * Computes the effective `min.insync.replicas`. If neither the topic nor the broker sets it, it is a majority for three
+ * or more replicas, and otherwise 1.
  *
- * The value is worked out by whoever proposes a topic's replication, and travels in the command. The metadata's state machine knows nothing of
- * the default, so nodes of earlier releases apply the same commands to the same state, and obey the value too.
+ * The node that proposes a topic's replication settings computes the value and puts it in the command. The metadata
+ * state machine does not know the default, so nodes of earlier releases apply the same commands with the same result,
+ * and obey the value too.
  */
 
 import type { ReplicationConfig } from '../chain/segment.ts'
@@ -16,7 +17,10 @@ export const minInsyncConfig = 'min.insync.replicas'
 
 type Setting = Pick<TopicSettings, 'minInsyncReplicas' | 'isMinInsyncSet'> & Partial<Pick<TopicSettings, 'flush'>>
 
-/** `nodes`: in the cluster, up or not. One that was restored onto fewer nodes than a topic has replicas could else open no segment. */
+/**
+ * `nodes` is the cluster's size, including nodes that are down. Without that cap, a cluster that was restored onto
+ * fewer nodes than a topic has replicas could not open any segment.
+ */
 export function defaultMinInsync(replicas: number, nodes: number): number {
   const possible = Math.min(replicas, nodes)
   return possible < 3 ? 1 : Math.floor(possible / 2) + 1
@@ -27,8 +31,10 @@ export function minInsyncOf(setting: Setting, replicas: number, nodes: number): 
 }
 
 /**
- * What the metadata is told. A broker's setting above the majority is checked where requests come in, and keeps no leader from being elected.
- * So is a topic's own setting on a standalone node, which has topics with more replicas when it was restored from the store of a cluster.
+ * The replication settings to store in the metadata. A broker-level `min.insync.replicas` above the majority is
+ * enforced only by the request handlers, so it does not prevent a leader from being elected. The same holds for a
+ * topic's own setting on a standalone broker, which can have topics with more replicas after a restore from a cluster's
+ * object store.
  */
 export function replicationFor(
   topic: { readonly configs: ReadonlyMap<string, string>; readonly settings: Setting & Pick<TopicSettings, 'flush'> },
@@ -36,7 +42,8 @@ export function replicationFor(
   { nodes, isStandalone }: ClusterSize,
 ): ReplicationConfig {
   const own = replicationOf(replicas, topic.configs)
-  // The broker's default counts too: recovery must know that a replica may have acknowledged more than it synced.
+  // Include the broker's default for `flush`: recovery must know that a replica may have acknowledged more than it
+  // synced.
   const { flush } = topic.settings
   const replication: ReplicationConfig = flush === 'sync' ? own : { ...own, flush }
   if (isStandalone) return { ...replication, minInsync: 1 }
@@ -46,7 +53,7 @@ export function replicationFor(
 }
 
 export interface ClusterSize {
-  /** Those that may hold replicas, up or not. */
+  /** The number of nodes that may hold replicas, whether up or down. */
   readonly nodes: number
   readonly isStandalone: boolean
 }
@@ -67,8 +74,9 @@ export function membersOf({ metadata: { nodes }, isStaying }: Pick<Node, 'metada
 }
 
 /**
- * The min.insync.replicas for which acks=all is refused with so many replicas; null where it is not. The default refuses nothing while there are
- * nodes enough for the next segment, which is then on its way: so raising the replication factor refuses no write.
+ * Returns the `min.insync.replicas` that the open segment fails to meet, so that acks=all must be refused, or null if
+ * it is met. The default value refuses nothing while enough nodes are live for the next segment, because that roll is
+ * then imminent. Raising the replication factor therefore refuses no write.
  */
 export function unmetMinInsync(
   setting: Setting,

@@ -1,4 +1,6 @@
-/** What a load costs in a month in the object store, and what it would cost replicated over three zones. Pure. */
+/**
+ * Computes the monthly cost of a load in the object store, and its cost if it were replicated over three zones. Pure.
+ */
 import { dollarsOfRoom, type StorePrices } from './store-prices.ts'
 import { archiveSettings } from './tiering-settings.ts'
 
@@ -51,12 +53,16 @@ export function monthlyCost(load: Load, prices: StorePrices, replicationPrices: 
 
 export type MonthlyCost = ReturnType<typeof monthlyCost>
 
-/** Of diskless topics with the default configs and no volume, whose producers never pause, and whose consumers read from the cache. */
+/**
+ * Estimates the load of diskless topics with the default configs and no journal volume. Assumes that producers never
+ * pause and that consumers read from the cache.
+ */
 export function imaginedLoad(bytesPerSecond: number, retentionHours: number, nodes: number): Load {
   const { ackMs, journalObjectBytes, sharedMs, sharedBytes, objectBytes } = archiveSettings
   const putsOf = (everyMs: number, bytes: number) => Math.max((nodes * 1000) / everyMs, bytesPerSecond / bytes)
   const shared = putsOf(sharedMs, sharedBytes)
-  // The upload of a segment is read back once. It and the trim behind a shared object each cost a put and a list of the metadata log.
+  // Each uploaded object is read back once. Each upload, and the trim after each shared object, costs a PUT and a LIST
+  // for the metadata log.
   const uploads = bytesPerSecond / objectBytes
   const log = Math.min(shared + uploads, 4)
   return {

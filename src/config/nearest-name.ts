@@ -1,10 +1,13 @@
-/** The name that somebody who typed `name` probably meant; null when nothing is near. For messages about unknown settings. */
+/**
+ * Returns the candidate that a user who typed `name` probably meant, or null if none is similar. Used in messages about
+ * unknown settings.
+ */
 export function nearestName(
   name: string,
   candidates: Iterable<string>,
   distanceMax = Math.max(2, Math.floor(name.length / 3)),
 ): string | null {
-  // Nobody mistypes that much; and the comparison takes the product of both lengths.
+  // A name this long is not a typo, and the comparison's cost is the product of both lengths.
   if (name.length > nameLengthMax) return null
   const wanted = name.toLowerCase()
   let nearest: string | null = null
@@ -21,7 +24,10 @@ export function nearestName(
 
 const nameLengthMax = 60
 
-/** How many letters must be put in, taken out, replaced or swapped with their neighbour to get from one to the other. */
+/**
+ * The number of insertions, deletions, substitutions and swaps of adjacent characters that turn one string into the
+ * other.
+ */
 function editDistance(from: string, to: string): number {
   let beforeLast: number[] = []
   let last = Array.from({ length: to.length + 1 }, (_, i) => i)

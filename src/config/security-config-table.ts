@@ -1,4 +1,4 @@
-/** Configs of brokers for authentication, authorization and quotas. */
+/** The broker configs for authentication, authorization and quotas. */
 import type { ConfigDefinition } from './topic-config-table.ts'
 
 const atStart = 'it is set at startup'

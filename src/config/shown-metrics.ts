@@ -1,9 +1,9 @@
-/** Which topics and groups have series of their own in `/metrics`, and how many lines these may be. */
+/** Decides which topics and groups get their own series in `/metrics`, and how many series there may be. */
 import { type BrokerConfigName, brokerConfigTable } from './broker-config-table.ts'
 import { type BrokerConfigs, listItems } from './configs.ts'
 
 export interface ShownMetrics {
-  /** Lines of single partitions and groups; totals are always there. */
+  /** The limit on per-partition and per-group series. Totals are always included. */
   readonly seriesMax: number
   readonly hasTopic: (name: string) => boolean
   readonly hasGroup: (id: string) => boolean
@@ -19,7 +19,7 @@ export function shownMetrics({ given }: BrokerConfigs): ShownMetrics {
   }
 }
 
-/** Names, in which `*` stands for any letters. */
+/** Matches names against patterns in which `*` stands for any characters. */
 function matcherOf(patterns: readonly string[]): (name: string) => boolean {
   if (patterns.includes('*')) return () => true
   const one = (pattern: string) => pattern.split('*').map(literal).join('.*')

@@ -1,6 +1,9 @@
-/** What an object store costs, as `tidelog.store.prices` says it: in dollars, for 1000 puts or lists, for 1000 gets, for a GB and month. */
+/**
+ * The prices of an object store, as set in `tidelog.store.prices`: dollars per 1000 PUT or LIST requests, per 1000 GET
+ * requests, and per GB-month.
+ */
 export const pricesPattern = /^\d+(\.\d+)?(,\d+(\.\d+)?){2}$/
-/** Of S3's usual class. */
+/** The prices of the S3 Standard storage class. */
 export const amazonsPrices = '0.005,0.0004,0.023'
 
 export interface StorePrices {
@@ -9,10 +12,10 @@ export interface StorePrices {
 }
 
 const gigabyte = 1e9
-/** As prices have it. */
+/** The length of a month that prices assume. */
 const daysOfMonth = 30
 
-/** Of so many bytes for so many days, or of the product of both. */
+/** The cost of storing `bytes` for `days`. A caller that has byte-days passes them as `bytes`. */
 export function dollarsOfRoom({ gigabyteMonth }: StorePrices, bytes: number, days = 1): number {
   return ((bytes * days) / gigabyte / daysOfMonth) * gigabyteMonth
 }

@@ -1,10 +1,10 @@
-/** Which configs of a topic fit together with `remote.storage.enable`. */
+/** Checks that a topic's configs are consistent with `remote.storage.enable`. */
 import type { TopicSettings } from './topic-settings.ts'
 
-/** -2: as `retention.*` says. */
+/** A local retention of -2 means the same as `retention.ms` or `retention.bytes`. */
 const asRetention = -2
 
-/** What is wrong, as a sentence; null when nothing is. */
+/** Returns an error message, or null if the configs do not conflict. */
 export function tieringConflict(settings: TopicSettings): string | null {
   if (!settings.isTiered) return null
   const { retentionMs, retentionBytes, localRetentionMs, localRetentionBytes } = settings
@@ -14,7 +14,7 @@ export function tieringConflict(settings: TopicSettings): string | null {
   )
 }
 
-/** A limit below 0 is none. */
+/** A negative limit means no limit. */
 function localConflict(name: string, total: number, local: number, isCopyingOff: boolean): string | null {
   if (local === asRetention) return null
   const isMore = total >= 0 && (local < 0 || local > total)

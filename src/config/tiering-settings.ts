@@ -1,32 +1,38 @@
-/** What the archive goes by; broker configs lead here. */
+/** The settings of tiered storage and diskless topics, parsed from broker configs. */
 export interface ArchiveSettings {
-  /** Between two looks for work. */
+  /** The interval between two checks for work. */
   readonly taskIntervalMs: number
-  /** Uploads, and reads of old records; infinite for no limit. */
+  /** The rate limits for uploads and for reads from the object store. Infinite for no limit. */
   readonly copyBytesPerSecond: number
   readonly fetchBytesPerSecond: number
-  /** How long a fetch waits for the store. */
+  /** How long a fetch waits for the object store. */
   readonly fetchWaitMs: number
   readonly blockCacheBytes: number
-  /** Of one object. */
+  /** The size at which a segment is split into several objects. */
   readonly objectBytes: number
-  /** The longest that records wait for their segment to be sealed; -1: as the topic says. */
+  /** The maximum age of a tiered topic's open segment. -1 means the topic's `segment.ms`. */
   readonly rollMs: number
-  /** Between two copies of the metadata. */
+  /** The interval between two metadata snapshots in the object store. */
   readonly metadataMs: number
-  /** Before an object that belongs to nobody is deleted, by the store's clock. */
+  /** The age, by the object store's clock, at which an orphaned object is deleted. */
   readonly sweepAgeMs: number
-  /** In which all of it is read and checked once; infinite for never. */
+  /** The period in which every object is read and verified once. Infinite if scrubbing is off. */
   readonly scrubMs: number
-  /** Of stored topics: a journal object is put so long after the one before, or at once when it has so many bytes. */
+  /**
+   * For diskless topics: a journal object is uploaded this long after the previous one, or as soon as it reaches
+   * `journalObjectBytes`.
+   */
   readonly ackMs: number
   readonly journalObjectBytes: number
   /** The journal is gathered into a shared object at this size or age. */
   readonly sharedBytes: number
   readonly sharedMs: number
-  /** Beyond this, cache copies of uploaded stored segments are deleted. */
+  /** Above this size, the cache copies of uploaded diskless segments are deleted. */
   readonly cacheBytes: number
-  /** Relayed bytes cross zones in objects of at least this size. Below it, a put costs more than the network does. */
+  /**
+   * Relayed records cross zones through the object store only in objects of at least this size. For less, a PUT costs
+   * more than the network traffic.
+   */
   readonly relayObjectBytesMin: number
 }
 

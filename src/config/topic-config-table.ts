@@ -1,33 +1,37 @@
 /**
- * Every config of topics, in one table (those of brokers: `broker-config-table.ts`): Kafka's under Kafka's names, ours under
- * `tidelog.`. `configs.ts` gives the rows their meaning.
+ * All topic configs (the broker configs are in `broker-config-table.ts`). Kafka's configs keep their names, and
+ * tidelog's start with `tidelog.`. `configs.ts` interprets them.
  *
- * A row with `unused` has nothing to act on here: its values are checked, kept and shown like any other's, since programs copy
- * configs from cluster to cluster, and its documentation says that it does nothing. Where another value than the default would
- * promise what does not hold, the row has `fixed` instead: that value is refused with the sentence, and tools see it as read-only.
+ * A row with `unused` has no effect in tidelog, and its documentation says so. Its values are still validated, stored
+ * and shown, because programs copy configs from cluster to cluster. If a non-default value would promise something that
+ * tidelog does not provide, the row has `fixed` instead: such a value is refused with that reason, and tools see the
+ * config as read-only.
  */
 export interface ConfigDefinition {
   readonly name: string
   readonly type: ConfigType
-  /** As text, the way tools show it; null where another row's default applies. */
+  /** The default as text, as tools show it. Null if another row's default applies. */
   readonly default: string | null
   readonly min?: number
   readonly max?: number
-  /** A number between the two that is none of them all the same. */
+  /** A value between `min` and `max` that is nevertheless not allowed. */
   readonly excluded?: number
-  /** Of a text: what it may be. Of a list: what its items are made of. */
+  /** The allowed values of a string, or the allowed items of a list. */
   readonly oneOf?: readonly string[]
-  /** Of a list with `oneOf`: whether it may be empty. */
+  /** Whether a list with `oneOf` may be empty. */
   readonly mayBeEmpty?: true
-  /** Of a text: its form, in words and as a pattern. Of a list: that of each item, for lists whose one item may also be `*`. */
+  /**
+   * The required form of a string, or of each item of a list, as a description and as a pattern. Such a list may also
+   * be the single item `*`.
+   */
   readonly items?: { readonly form: string; readonly pattern: RegExp }
-  /** For a value that may be longer than others. */
+  /** Overrides the default limit on the value's length. */
   readonly charsMax?: number
-  /** Why it has no effect. */
+  /** Why the config has no effect. */
   readonly unused?: string
-  /** Why it cannot be changed. */
+  /** Why the config cannot be changed. */
   readonly fixed?: string
-  /** The same, of a broker without an object store. */
+  /** Like `fixed`, but only on a broker without an object store. */
   readonly fixedWithoutStore?: string
   readonly doc: string
 }
@@ -36,14 +40,14 @@ export type ConfigType = 'boolean' | 'short' | 'int' | 'long' | 'double' | 'stri
 
 export interface TopicConfigDefinition extends ConfigDefinition {
   readonly default: string
-  /** The broker configs that give topics their default, the first one set wins. */
+  /** The broker configs that provide the default for topics. The first one that is set wins. */
   readonly synonyms: readonly Synonym[]
 }
 
 export interface Synonym {
   readonly name: string
   readonly default: string | null
-  /** How many of the topic config's units one of this config's is (hours to milliseconds). */
+  /** The factor that converts this config's unit to the topic config's, such as hours to milliseconds. */
   readonly scale: number
 }
 
@@ -54,7 +58,7 @@ export const mebibyte = 1024 * 1024
 
 export const withoutStore = 'tiered storage is not configured; start the broker with --store'
 const syncedAnyway = 'every record is synced before it is acknowledged'
-/** As long as Kafka allows: a reassignment lists every replica that it moves. */
+/** The length limit is as high as Kafka's, because a reassignment lists every replica that it moves. */
 const replicaList = { items: { form: 'PARTITION:BROKER', pattern: /^\d+:\d+$/ }, charsMax: 32_767 }
 
 const same = (name: string, value: string): Synonym => ({ name, default: value, scale: 1 })

@@ -1,19 +1,23 @@
-/** What a topic may be called. Kafka's rules: names become file names and metric names. */
+/** Validates topic names by Kafka's rules, which exist because the names become file names and metric names. */
 import { offsetsTopicName, transactionTopicName } from '../cluster/commands.ts'
 
 export const topicNameLengthMax = 249
 
-/** Kafka's own topics that brokers make as topics of their own: clients read them, and neither write nor delete them. */
+/**
+ * Kafka's internal topics, which the brokers create. Clients may read them, but neither write to them nor delete them.
+ */
 const internalNames: ReadonlySet<string> = new Set([offsetsTopicName, transactionTopicName])
 
-/** Those and others that tools would take for state of groups and transactions: nobody makes them by hand. */
+/**
+ * Names that users cannot create: the internal topics, and others that tools would mistake for Kafka's internal state.
+ */
 const reservedNames: ReadonlySet<string> = new Set(['__cluster_metadata', '__share_group_state', ...internalNames])
 
 export function isInternalTopic(name: string): boolean {
   return internalNames.has(name)
 }
 
-/** What is wrong with a topic's name, as a sentence; null when nothing is. */
+/** Returns an error message if the topic name is invalid, otherwise null. */
 export function topicNameProblem(name: string): string | null {
   if (name === '') return 'A topic name must not be empty.'
   if (name === '.' || name === '..') return "A topic cannot be called '.' or '..'."
@@ -23,12 +27,12 @@ export function topicNameProblem(name: string): string | null {
   return null
 }
 
-/** As `topicNameProblem`, for a topic that is to be made. */
+/** Like `topicNameProblem`, but for a new topic, so it also refuses reserved names. */
 export function newTopicNameProblem(name: string): string | null {
   return topicNameProblem(name) ?? (reservedNames.has(name) ? `The topic name ${name} is reserved.` : null)
 }
 
-/** Names that differ only in dots and underscores are one in metric names; topics with the same key collide. */
+/** Names that differ only in dots and underscores are the same in metric names. Topics with the same key collide. */
 export function collisionKey(name: string): string {
   return name.replaceAll('.', '_')
 }

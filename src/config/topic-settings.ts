@@ -1,12 +1,12 @@
-/** What a topic's configs come to: texts parsed, defaults applied. `configs.ts` makes it. */
+/** A topic's effective configs, parsed and with defaults applied. `configs.ts` computes them. */
 export const compressionTypes = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type CompressionType = (typeof compressionTypes)[number]
 
 /** The configs of one topic, as the engine reads them on the hot path. */
 export interface TopicSettings {
-  /** `cleanup.policy` names `delete`: retention removes old segments. */
+  /** `cleanup.policy` includes `delete`: retention removes old segments. */
   readonly deletesOld: boolean
-  /** `cleanup.policy` names `compact`: every record must have a key. */
+  /** `cleanup.policy` includes `compact`: every record must have a key. */
   readonly compacts: boolean
   /** `min.cleanable.dirty.ratio` */
   readonly minDirtyRatio: number
@@ -14,16 +14,16 @@ export interface TopicSettings {
   readonly maxCompactionLagMs: number
   /** `delete.retention.ms` */
   readonly deleteRetentionMs: number
-  /** `producer` stores batches as they come. */
+  /** `producer` stores batches with the codec that the producer used. */
   readonly compressionType: CompressionType
   readonly gzipLevel: number
   readonly zstdLevel: number
   readonly segmentBytes: number
   readonly segmentMs: number
   readonly segmentJitterMs: number
-  /** `tidelog.segment.records`: a roll after so many records; 0 for never. */
+  /** `tidelog.segment.records`: the segment is rolled after this many records. 0 for no limit. */
   readonly segmentRecords: number
-  /** `tidelog.segment.writer`: whether the next node writes the segment behind a full one. */
+  /** `tidelog.segment.writer`: whether the writer moves to the next node when a segment is full. */
   readonly segmentWriter: 'sticky' | 'rotate'
   /** -1 for no limit. */
   readonly retentionMs: number
@@ -35,18 +35,21 @@ export interface TopicSettings {
   readonly timestampBeforeMaxMs: number
   readonly timestampAfterMaxMs: number
   readonly minInsyncReplicas: number
-  /** By the topic or the broker. Where it is not, `minInsyncOf` says what holds. */
+  /** Whether the topic or the broker sets `min.insync.replicas`. If not, `minInsyncOf` computes the default. */
   readonly isMinInsyncSet: boolean
   /** `unclean.leader.election.enable` */
   readonly allowsUncleanElection: boolean
   readonly fileDeleteDelayMs: number
-  /** `tidelog.flush`: `relaxed` acknowledges when a group is written, before its sync; `store` when the object store has it. */
+  /**
+   * `tidelog.flush`: `relaxed` acknowledges when the journal group is written, before its fsync. `store` acknowledges
+   * when the object store has the records.
+   */
   readonly flush: 'sync' | 'relaxed' | 'store'
   /** `remote.storage.enable`: sealed segments go to the object store. */
   readonly isTiered: boolean
-  /** `remote.log.copy.disable`: what is in the store is read, and nothing is added. */
+  /** `remote.log.copy.disable`: uploaded segments stay readable, but no more are uploaded. */
   readonly isCopyingOff: boolean
-  /** What stays on disk of what the store has; -1 for all. */
+  /** How long uploaded segments stay on local disk. -1 for no limit, and -2 for the same as `retention.ms`. */
   readonly localRetentionMs: number
   readonly localRetentionBytes: number
   /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */

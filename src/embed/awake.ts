@@ -1,6 +1,6 @@
 /**
- * Keeps the process alive while something is under way. The timers of an engine alone do not, and without a socket nothing else
- * does: a program would end in the middle of an await.
+ * Keeps the process alive while an operation is in progress. An engine's timers do not, and without an open socket
+ * nothing else does, so the program would exit in the middle of an `await`.
  */
 import { keepAlive } from '../platform/real-time.ts'
 

@@ -1,6 +1,6 @@
 /**
- * A broker inside a program: the same as the one that runs by itself, without a process of its own, and with what tests want
- * besides: a state put back, faults on purpose, what clients have asked.
+ * A broker embedded in a program. It is the standalone broker without a process of its own, plus features for tests:
+ * snapshots and resets, fault injection, and a record of client requests.
  */
 
 import { TidelogError } from '../base/errors.ts'
@@ -40,37 +40,40 @@ import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
 import { changeRule, type GivenUsers, putUser, type Rule, removeUser, settleUsers } from './users.ts'
 import { Window } from './window.ts'
 
-/** A topic that is to be made. */
+/** Options of `createTopic`. */
 export interface TopicOptions {
-  /** The config `num.partitions` of the broker (1) when left out. */
+  /** Defaults to the broker config `num.partitions` (1). */
   readonly partitions?: number
   /** Topic configs under Kafka's own names, as in `{ 'retention.ms': 60000 }`. */
   readonly configs?: Readonly<Record<string, string | number | boolean>>
 }
 
 export interface ProduceOptions {
-  /** All records go there; when left out, each to where its key belongs, those without a key together to one after the other. */
+  /**
+   * The partition for all records. By default, a record with a key goes to its key's partition. The keyless records of
+   * one call go to one partition, which rotates from call to call.
+   */
   readonly partition?: number
 }
 
-/** Where a record lies. */
+/** The position of an appended record. */
 export interface Appended {
   readonly partition: number
   readonly offset: number
 }
 
 export interface LagOptions {
-  /** Only these topics; when left out, all that the group has committed to. */
+  /** Counts only these topics. Defaults to all topics for which the group has committed offsets. */
   readonly topics?: readonly string[]
-  /** How long to wait before it is an error: 10 s when left out. */
+  /** How long to wait before throwing `TIMED_OUT`. Defaults to 10 s. */
   readonly timeoutMs?: number
 }
 
-/** A state that was kept aside; only for the broker that made it, and gone with it. */
+/** A saved broker state. It is valid only for the broker that created it, and is deleted when that broker closes. */
 export class Snapshot {
   readonly #kept: Kept
 
-  /** Made by `snapshot()`. */
+  /** Use the broker's `snapshot()` to create one. */
   constructor(kept: Kept) {
     this.#kept = kept
   }
@@ -82,19 +85,19 @@ export class Snapshot {
 }
 
 /**
- * What makes a broker one of several in this process (`cluster.ts`).
+ * The dependencies that make a broker a node of an in-process cluster (`cluster.ts`).
  * @internal
  */
 export interface Member {
   readonly disk: Disk
   readonly clock: Clock
   readonly enterCluster: EnterCluster
-  /** It is not wanted any more, though it has not begun to serve. */
+  /** Aborts the broker's start before it has begun to serve. */
   readonly signal: AbortSignal
   readonly reopening: Reopening
 }
 
-/** By this name the program itself is known to the broker. */
+/** The principal of the embedding program's own calls. */
 const principal = 'embedded'
 const abandonMs = 1000
 const lagTimeoutMsDefault = 10_000
@@ -102,15 +105,15 @@ const lagPollMs = 10
 const topicOptionNames: ReadonlySet<string> = new Set(['partitions', 'configs'] satisfies (keyof TopicOptions)[])
 const produceOptionNames: ReadonlySet<string> = new Set(['partition'] satisfies (keyof ProduceOptions)[])
 const lagOptionNames: ReadonlySet<string> = new Set(['topics', 'timeoutMs'] satisfies (keyof LagOptions)[])
-/** Of one call; a fraction of the cache. */
+/** The maximum bytes that one `produce` call has in flight; a fraction of the log cache. */
 const appendBytesMax = 4 << 20
 
 /**
- * Starts a broker in this process and resolves when Kafka clients are served. Many may run in one process. Nothing is printed,
- * no signal is handled, and nothing is left open after `close()`.
+ * Starts a broker in this process and resolves when it serves Kafka clients. One process can run many brokers. The
+ * broker prints nothing, handles no signals, and leaves nothing open after `close()`.
  *
- * Throws a `TidelogError`: `CONFIG` for options that cannot be used, `DATA_DIR_IN_USE` when somebody else has the directory,
- * `LISTEN` when a port that was asked for is taken, `CORRUPT` or `FORMAT` when the directory cannot be read, `DISK_FAILED` when it
+ * Throws a `TidelogError`: `CONFIG` for invalid options, `DATA_DIR_IN_USE` if another broker has locked the directory,
+ * `LISTEN` if a requested port is taken, `CORRUPT` or `FORMAT` if the directory cannot be read, and `DISK_FAILED` if it
  * cannot be written.
  *
  *     await using broker = await startBroker()
@@ -135,7 +138,8 @@ export async function startBroker(options: BrokerStartOptions = {}): Promise<Emb
 /** A running broker; see `startBroker`. */
 export class EmbeddedBroker implements AsyncDisposable {
   /**
-   * Opens a queue on a topic, and creates the topic if necessary (docs/queues.md). Its workers go on after `reset`, and end with the broker.
+   * Opens a queue on a topic, and creates the topic if necessary (docs/queues.md). The queue's workers keep running
+   * after `reset`, and stop with the broker.
    *
    *     const mail = await broker.queue<Mail>('mail', { attempts: 8, backoffMs: 1000 })
    *     await using worker = mail.work(job => send(job.value))
@@ -152,10 +156,10 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #removeStore: () => Promise<void>
   readonly #users: GivenUsers
   readonly #tls: EmbeddedTls | null
-  /** The door of the broker that is behind the gate now. */
+  /** The cached gateway of the current broker instance, which a reset replaces. */
   #door: { readonly of: BrokerCore; readonly door: Door } | null = null
   readonly #snapshots = new WeakSet<Snapshot>()
-  /** One after the other: what exchanges the broker. */
+  /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | null = null
 
@@ -191,7 +195,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     removeStore = async () => {},
   ): Promise<EmbeddedBroker> {
     const { dir, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
-    // Before its disk is looked at.
+    // The directory must exist before its disk is inspected.
     if (dir !== null) await makeDataDir(dir)
     const place = dir === null ? memoryPlace(memoryBytesMax, nodeRandom) : directoryPlace(dir, nodeRandom)
     const recorder = new CallRecorder(callsMax, nodeClock.nowMs)
@@ -203,10 +207,10 @@ export class EmbeddedBroker implements AsyncDisposable {
     const faults = new Faults(nodeClock, () => opened.server?.dropConnections())
     const failed = new AbortController()
     const fate = new Fate(error => {
-      // A start that waits for other brokers rejects with it.
+      // Rejects a start that is still waiting for other brokers.
       failed.abort(error)
       onFatal?.(error)
-      // Nobody is answered any more as if nothing had happened.
+      // Close the broker, so that no client gets a normal response after the failure.
       opened.broker?.close().catch(() => {})
     })
     const server = await Server.open({
@@ -218,7 +222,7 @@ export class EmbeddedBroker implements AsyncDisposable {
         clock: member?.clock ?? nodeClock,
         enterCluster: member?.enterCluster ?? enterCluster,
         peersUseSockets: false,
-        // It may be closed while clients read, and must not start a compiler.
+        // No native add-ons: an embedded broker may be closed while clients read, and must not start a compiler.
         usesAddOns: false,
         sizes,
         service: broker => {
@@ -268,39 +272,39 @@ export class EmbeddedBroker implements AsyncDisposable {
     return addressText(this.#server.doors.kafka)
   }
 
-  /** `host:port` of the text protocol; null when it was not asked for. */
+  /** `host:port` of the text protocol; null if it is not enabled. */
   get text(): string | null {
     const { text } = this.#server.doors
     return text === null ? null : addressText(text)
   }
 
-  /** `host:port` of health, metrics and the JSON API; null when it was not asked for. */
+  /** `host:port` of health, metrics and the JSON API; null if HTTP is not enabled. */
   get http(): string | null {
     const { http } = this.#server.doors
     return http === null ? null : addressText(http)
   }
 
   /**
-   * What a client needs for TLS, as `ssl: broker.tlsFor()` of kafkajs. With a name it has a certificate by which it is that user, where
-   * `tls.clientAuth` asks for one. Throws `REFUSED` where there is no TLS.
+   * The TLS options for a client, as in `ssl: broker.tlsFor()` with kafkajs. With `user`, they include a client
+   * certificate for that user, for use with `tls.clientAuth`. Throws `REFUSED` if TLS is not enabled.
    */
   tlsFor(user?: string): ClientTls {
     return clientTls(this.#tls, user)
   }
 
-  /** Faults on purpose: errors, delays, dropped connections. */
+  /** Fault injection: errors, delays and dropped connections. */
   get faults(): Faults {
     return this.#faults
   }
 
-  /** The newest requests of Kafka clients, oldest first; of what the program does with this object there are none. */
+  /** The latest requests of Kafka clients, oldest first. Calls to this object's own methods are not recorded. */
   get calls(): readonly Call[] {
     return this.#recorder.calls
   }
 
   /**
-   * Makes a topic; it takes records when this resolves. Throws `ALREADY_EXISTS`, and `REFUSED` for a name, a number of
-   * partitions or a config that cannot be.
+   * Creates a topic, which accepts records when this resolves. Throws `ALREADY_EXISTS`, or `REFUSED` for an invalid
+   * name, partition count or config.
    */
   async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
     checkNames(options, topicOptionNames, 'createTopic')
@@ -311,40 +315,46 @@ export class EmbeddedBroker implements AsyncDisposable {
     orThrow(await this.#pass(() => this.#nowDoor().createTopic(textOf(name, 'A topic'), spec)))
   }
 
-  /** Deletes a topic, with all its records and what groups have committed of it. Throws `NOT_FOUND`. */
+  /** Deletes a topic with all its records and its committed offsets. Throws `NOT_FOUND`. */
   async deleteTopic(name: string): Promise<void> {
     orThrow(await this.#pass(() => this.#nowDoor().deleteTopic(textOf(name, 'A topic'))))
   }
 
   /**
-   * Makes a user, or gives one another password. From the first on everybody has to log in, and that one may do everything; the others may
-   * do what rules allow them. What the program does with this object is never refused.
+   * Creates a user or changes a user's password. Once a user exists, every client must authenticate. The first user is
+   * a super user; the others may do what ACLs allow. Calls to this object's own methods are always authorized.
    */
   async addUser(name: string, password: string): Promise<void> {
     await this.#pass(() => putUser(this.engine.security, name, password))
   }
 
-  /** His connections end within a second or two. Throws `NOT_FOUND`, and `REFUSED` for the last super user. */
+  /**
+   * Deletes a user, whose connections close within a second or two. Throws `NOT_FOUND`, or `REFUSED` for the last super
+   * user.
+   */
   async removeUser(name: string): Promise<void> {
     await this.#pass(() => removeUser(this.engine.security, name))
   }
 
-  /** Allows or denies: `addRule({ user: 'alice', operations: 'write', topic: 'orders' })`. Holds for the next request. */
+  /**
+   * Adds an ACL that allows or denies: `addRule({ user: 'alice', operations: 'write', topic: 'orders' })`. It applies
+   * from the next request.
+   */
   async addRule(rule: Rule): Promise<void> {
     await this.#pass(() => changeRule(this.engine.security, rule, 'add'))
   }
 
-  /** Takes back a rule, which is given as it was added; one that is not there does no harm. */
+  /** Removes an ACL, given exactly as it was added. Removing one that does not exist is not an error. */
   async removeRule(rule: Rule): Promise<void> {
     await this.#pass(() => changeRule(this.engine.security, rule, 'remove'))
   }
 
   /**
-   * Appends records; they are durable when this resolves with their places, in the order of the records. Records of one
-   * partition keep their order. When it throws, some partitions may have theirs.
+   * Appends records. Resolves once they are durable, with each record's partition and offset in input order. Records of
+   * one partition keep their order. If this throws, some partitions may still have received their records.
    *
-   * Throws `NOT_FOUND` for a topic or partition that does not exist, `TOO_LARGE`, `REFUSED` for what the topic does not take,
-   * `OVERLOADED` and `TIMED_OUT` for what may be tried again, `USAGE` for what is no record.
+   * Throws `NOT_FOUND` if the topic or partition does not exist, `TOO_LARGE`, `REFUSED` for records that the topic
+   * rejects, `OVERLOADED` or `TIMED_OUT` for retriable failures, and `USAGE` for a value that is not a record.
    */
   async produce(
     topic: string,
@@ -361,20 +371,20 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * The records of a topic. By default everything that is there now, partition by partition in order:
+   * Reads a topic's records. By default it reads all current records, one partition after another:
    *
    *     for await (const { value } of broker.read('orders')) console.log(String(value))
    *
-   * The iteration throws `NOT_FOUND` for a topic or partition that does not exist, `OUT_OF_RANGE` for an offset that is not
-   * there (any more), `CORRUPT` for records that cannot be read, `CLOSED` when the broker is closed or reset meanwhile.
+   * The iteration throws `NOT_FOUND` if the topic or partition does not exist, `OUT_OF_RANGE` for an offset outside the
+   * log, `CORRUPT` for unreadable records, and `CLOSED` if the broker is closed or reset meanwhile.
    */
   read(topic: string, options: ReadOptions = {}): AsyncGenerator<ConsumedRecord, void> {
     return readTopic(this.#source(), textOf(topic, 'A topic'), options)
   }
 
   /**
-   * Waits until a consumer group is at most `lag` records behind (0: has committed everything). A group that has not committed
-   * yet is waited for. Throws `TIMED_OUT`.
+   * Waits until a consumer group's lag is at most `lag` records (0 means that it has committed everything). Keeps
+   * waiting while the group has no committed offsets. Throws `TIMED_OUT`.
    */
   async waitForLag(group: string, lag = 0, options: LagOptions = {}): Promise<void> {
     checkNames(options, lagOptionNames, 'waitForLag')
@@ -393,8 +403,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Keeps aside everything that is stored now: topics, records, what groups have committed. In memory that takes nothing but a
-   * table; with a directory, requests wait while it is copied.
+   * Saves the current state: topics, records and committed offsets. In memory this costs only a table of the files.
+   * With a data directory, requests wait while the directory is copied.
    */
   async snapshot(): Promise<Snapshot> {
     this.#assertOrdinary('snapshot')
@@ -414,12 +424,12 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Puts back what a snapshot kept, or empties the broker where none is given: between two tests, for one. Faults and calls are
-   * cleared as well; the users of `startBroker` are there again.
+   * Restores a snapshot, or empties the broker if none is given, for example between two tests. Also clears injected
+   * faults and recorded calls. The users given to `startBroker` exist again.
    *
-   * Port and connections stay. Requests under way are answered first, those that come meanwhile wait. Members of groups are asked
-   * to join again and go on at what is committed. A consumer without a group keeps its position: where that lies behind the end
-   * it is told so and goes by its `auto.offset.reset`.
+   * The port and connections stay open. Requests in progress finish first, and new ones wait. Group members must
+   * rejoin, and resume from the committed offsets. A consumer without a group keeps its position; if that is beyond the
+   * log end, it gets an error and applies its `auto.offset.reset`.
    */
   async reset(snapshot?: Snapshot): Promise<void> {
     this.#assertOrdinary('reset')
@@ -429,7 +439,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     await this.#exchange(true, async () => {
       const { engine } = this.#server
       const clusterId = (await loadIdentity(this.#place.disk))?.clusterId as TopicId
-      // Behind all that producers have; they go on to use theirs.
+      // Producers keep their ids across the reset, so new ids must start above all that were given out.
       const { first: producerIdsEnd } = await engine.allocateProducerIds(1)
       await this.#swap(() =>
         snapshot === undefined ? this.#place.clear(clusterId) : this.#place.restore(snapshot.kept),
@@ -445,8 +455,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Of a broker with `stateless: true`: empties its disk, and starts it from its store. Everything that was acknowledged is still there.
-   * Port and connections stay, as with `reset`.
+   * For a broker with `stateless: true`: empties its disk and restarts it from the object store. Nothing that was
+   * acknowledged is lost. The port and connections stay open, as with `reset`.
    */
   async wipe(): Promise<void> {
     if (!this.#isStateless) throw wrongUse('wipe() needs a broker that was started with stateless: true.')
@@ -457,8 +467,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Answers what is under way, closes every connection and file, and lets go of the ports. What is in a directory is durable
-   * and stays; what is in memory is gone.
+   * Finishes the requests in progress, closes every connection and file, and releases the ports. Data in a directory is
+   * durable and remains; data in memory is discarded.
    */
   close(): Promise<void> {
     return withWorkingSockets(() => {
@@ -472,7 +482,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * As if its process had died. Whoever calls this has ended its clock, its disk and its connections to others.
+   * Simulates the death of the broker's process. The caller must already have stopped its clock, its disk and its
+   * connections to other nodes.
    * @internal
    */
   kill(): Promise<void> {
@@ -503,7 +514,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     }
   }
 
-  /** What had to stop cannot be closed in order: it may never answer. */
+  /** Closes a broker after a fatal error. A graceful shutdown might never finish, so the wait is bounded. */
   async #abandon(): Promise<void> {
     this.#faults.clear()
     this.#server.dropConnections()
@@ -511,7 +522,10 @@ export class EmbeddedBroker implements AsyncDisposable {
     await this.#place.close()
   }
 
-  /** `isShut`: what is asked for from here on comes after it. */
+  /**
+   * Runs `work` after all earlier operations that replace the broker. With `isShut`, requests from now on wait until it
+   * has finished.
+   */
   #exchange<T>(isShut: boolean, work: () => Promise<T>): Promise<T> {
     this.#assertOpen()
     if (this.#isMember)
@@ -547,7 +561,7 @@ export class EmbeddedBroker implements AsyncDisposable {
       throw new TidelogError('REFUSED', `A stateless broker has no ${method}(): its state is in its store.`)
   }
 
-  /** Work of the program itself, which waits for a reset as clients do. */
+  /** Runs a call of the embedding program. Like a client request, it waits for a reset in progress. */
   #pass<T>(work: () => Promise<T>): Promise<T> {
     this.#assertOpen()
     return this.#fate.unlessMet(() => this.#gate.pass(work))
@@ -584,8 +598,8 @@ export class EmbeddedBroker implements AsyncDisposable {
 }
 
 /**
- * Batches by partition, in the order of the records. So many bytes are under way at a time as the broker has room for; when one
- * fails no further begins.
+ * Appends the records in batches by partition, keeping their order. At most `appendBytesMax` are in flight. After a
+ * batch fails, no further batch is started.
  */
 async function append(
   door: Door,
@@ -614,7 +628,7 @@ async function append(
   return places
 }
 
-/** A coordinator that has just begun is asked again. */
+/** Ignores the error of a coordinator that is still loading, so that the caller polls again. */
 function notYet(error: unknown): null {
   if (error instanceof TidelogError && error.code === 'OVERLOADED') return null
   throw error

@@ -1,7 +1,7 @@
-/** What clients have asked of a broker: the newest requests, so that a test can say what a program should have sent. */
+/** Records the latest client requests to a broker, so that a test can assert what a program sent. */
 import type { Call as Asked } from '../broker/request/intercept.ts'
 
-/** A request of a Kafka client, as it came. */
+/** A Kafka client's request, as received. */
 export interface Call {
   /** As in Kafka's documentation: `Produce`, `Fetch`. */
   readonly api: string
@@ -10,7 +10,8 @@ export interface Call {
   /** Milliseconds since 1970. */
   readonly atMs: number
   /**
-   * The request under Kafka's own field names. Bytes are told by their number (`{ bytes: 42 }`), long lists and texts are cut.
+   * The request body with Kafka's field names. Byte fields are replaced by their length (`{ bytes: 42 }`), and long
+   * arrays and strings are truncated.
    */
   readonly body: unknown
 }
@@ -24,7 +25,7 @@ export class CallRecorder {
   readonly #nowMs: () => number
   #calls: Call[] = []
 
-  /** Keeps at most `max`, the newest. */
+  /** Keeps the latest `max` calls. */
   constructor(max: number, nowMs: () => number) {
     this.#max = max
     this.#nowMs = nowMs
@@ -37,7 +38,7 @@ export class CallRecorder {
   note({ api, version, clientId, body }: Asked): void {
     if (this.#max === 0) return
     this.#calls.push({ api: api.name, version, clientId, atMs: this.#nowMs(), body: summary(body, 0) })
-    // Not at each call: moving the rest costs more than keeping it a while.
+    // Trim only at twice the limit, because shifting the array on every call costs more than the extra memory.
     if (this.#calls.length >= 2 * this.#max) this.#calls = this.#calls.slice(-this.#max)
   }
 

@@ -1,7 +1,10 @@
-/** Comes before everything else: a Node that is too old says so, instead of failing on the first thing that it does not know. */
+/**
+ * Imported before everything else, so that a Node.js version that is too old gives a clear error instead of failing at
+ * the first missing feature.
+ */
 import { TidelogError } from '../base/errors.ts'
 
-/** As `engines` in package.json has it. */
+/** Must match `engines` in package.json. */
 const needed = { major: 22, minor: 22 }
 
 const { node } = process.versions

@@ -1,4 +1,4 @@
-/** The options of a cluster inside a program: checked, and as the settings of each of its brokers. */
+/** Validates the options of an embedded cluster and derives each broker's settings from them. */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -17,7 +17,7 @@ import {
   wholeOption,
 } from './options.ts'
 
-/** What `startCluster` takes; everything may be left out. */
+/** Options of `startCluster`. All are optional. */
 export interface ClusterStartOptions
   extends Pick<
     BrokerStartOptions,
@@ -32,9 +32,9 @@ export interface ClusterStartOptions
     | 'journalStore'
     | 'console'
   > {
-  /** How many; 3 when left out. They are numbered from 1 on. */
+  /** The number of brokers, 3 by default. They are numbered from 1. */
   readonly brokers?: number
-  /** Racks, given to the brokers in turn: with `['a', 'b']`, brokers 1 and 3 are in rack a. */
+  /** Racks, assigned to the brokers round-robin: with `['a', 'b']`, brokers 1 and 3 are in rack a. */
   readonly racks?: readonly string[]
   /** Opens the text protocol's port of each broker. */
   readonly text?: boolean
@@ -45,7 +45,7 @@ export interface ClusterStartOptions
 }
 
 const brokersDefault = 3
-/** They share one event loop. */
+/** Limited because all brokers share one event loop. */
 export const brokersMax = 9
 
 const optionNames: ReadonlySet<string> = new Set([
@@ -72,7 +72,7 @@ export interface CheckedClusterOptions extends CheckedOptions {
   readonly oneAddress: DoorPort | null
 }
 
-/** Throws `CONFIG` with what is wrong. */
+/** Throws `CONFIG` for an invalid option. */
 export function checkClusterOptions(options: ClusterStartOptions): CheckedClusterOptions {
   checkNames(options, optionNames, 'startCluster')
   const { brokers = brokersDefault, racks = [], oneAddress, ...each } = options
@@ -90,7 +90,7 @@ export function checkClusterOptions(options: ClusterStartOptions): CheckedCluste
   }
 }
 
-/** What `add` takes; everything may be left out. */
+/** Options of `add`. All are optional. */
 export interface AddBrokerOptions {
   /** By default the next of the cluster's `racks`, if it has any. */
   readonly rack?: string
@@ -98,7 +98,7 @@ export interface AddBrokerOptions {
   readonly configs?: ClusterStartOptions['configs']
 }
 
-/** The options of a cluster, as one added broker has them. Throws `CONFIG` with what is wrong. */
+/** Merges the cluster's options with those of an added broker. Throws `CONFIG` for an invalid option. */
 export function checkAddOptions(
   cluster: ClusterStartOptions,
   options: AddBrokerOptions,
@@ -113,7 +113,7 @@ export function checkAddOptions(
   return { settings, racks }
 }
 
-/** The settings that all brokers share, with this one's rack. */
+/** The settings that all brokers share, plus this broker's rack. */
 export function inRack({ settings, racks }: CheckedClusterOptions, nodeId: NodeId): Settings {
   if (racks.length === 0) return settings
   const parsed = parseBrokerConfigs([...settings.broker.given, ['broker.rack', racks[(nodeId - 1) % racks.length]!]])
@@ -121,7 +121,7 @@ export function inRack({ settings, racks }: CheckedClusterOptions, nodeId: NodeI
   return { ...settings, broker: parsed.value }
 }
 
-/** The ports that a broker has had: it comes back to them. */
+/** The ports that a broker has used. It listens on the same ones after a restart. */
 export interface OwnPorts {
   readonly kafka: number
   readonly text: number | null
@@ -136,7 +136,7 @@ export function settingsOf(
 ): Settings {
   const doorOf = (door: DoorPort | null, port: number | null): DoorPort | null =>
     door === null || port === null ? door : { ...door, port }
-  // Nobody listens there: the others are in this process.
+  // A placeholder on which nothing listens, because the other nodes are in this process.
   const address = { host: settings.host, port: 0 }
   return {
     ...settings,
@@ -148,8 +148,9 @@ export function settingsOf(
 }
 
 /**
- * Nothing lies between these brokers that could be slow, and a test wants to see soon what becomes of a failure. They stall together
- * when the program computes: time in which a node did not run counts as silence of nobody.
+ * Short timeouts: no slow network lies between these brokers, and tests want a fast failover. When the program blocks
+ * the event loop, all brokers stall together. That is safe, because a node does not count its own stall as silence of
+ * its peers.
  */
 export const clusterNodeSettings: NodeSettings = {
   ...nodeSettings,

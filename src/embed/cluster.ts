@@ -1,6 +1,6 @@
 /**
- * A cluster inside a program, for tests of what clients do when brokers fail: whole brokers, each with ports of its own for Kafka
- * clients, on disks in memory and with nothing between them that takes time.
+ * A cluster embedded in a program, for testing how clients behave when brokers fail. Each node is a complete broker
+ * with its own ports for Kafka clients. Disks are in memory, and the links between nodes have no latency.
  *
  *     startCluster ── add, kill, restart, partition, heal … ── close
  */
@@ -43,23 +43,26 @@ import { type WithStore, withStore } from './store.ts'
 import { type ClientTls, clientTls } from './tls.ts'
 import { settleUsers } from './users.ts'
 
-/** One broker of a cluster: what `startBroker` gives, but for what would exchange its state or end it. */
+/**
+ * One broker of a cluster: the object that `startBroker` returns, without the methods that replace its state or close
+ * it.
+ */
 export type ClusterBroker = Omit<EmbeddedBroker, 'snapshot' | 'reset' | 'wipe' | 'close' | typeof Symbol.asyncDispose>
 
-/** How long anything of a cluster is waited for. */
+/** The timeout for every wait on the cluster. */
 const waitMsMax = 30_000
 const pollMs = 2
 
 /**
- * Starts a cluster in this process, and resolves when Kafka clients are served and any one broker of three may fail. Nothing is left
- * open after `close()`.
+ * Starts a cluster in this process. Resolves when it serves Kafka clients and, with three brokers, tolerates the
+ * failure of any one. Nothing is left open after `close()`.
  *
  *     await using cluster = await startCluster({ brokers: 3 })
  *     const client = new Kafka({ brokers: cluster.brokers })
  *     await cluster.createTopic('orders')
  *     await cluster.kill(await cluster.writerOf('orders', 0))
  *
- * Throws a `TidelogError`: `CONFIG` for options that cannot be used.
+ * Throws a `TidelogError` with the code `CONFIG` for invalid options.
  */
 export async function startCluster(options: ClusterStartOptions = {}): Promise<TestCluster> {
   const checked = checkClusterOptions(options)
@@ -80,15 +83,15 @@ export async function startCluster(options: ClusterStartOptions = {}): Promise<T
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
 export class TestCluster implements AsyncDisposable {
-  /** As a broker's `queue`, through any broker that serves: its workers go on when brokers are killed. */
+  /** Like a broker's `queue`, but through any available broker, so the workers keep running when brokers are killed. */
   readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.#withGateway(work)) })
   readonly #members: Map<number, ClusterMember>
   readonly #options: CheckedClusterOptions
-  /** As the program gave them. */
+  /** The options as the program passed them. */
   readonly #given: ClusterStartOptions
   readonly #removeStore: () => Promise<void>
   #adding = 0
-  /** As the brokers last knew them. */
+  /** The Raft voters, as last reported by a running broker. */
   #voters: readonly number[]
   readonly #links: Links
   readonly #balancer: TcpBalancer | null
@@ -126,7 +129,7 @@ export class TestCluster implements AsyncDisposable {
     const members = new Map<number, ClusterMember>()
     for (const nodeId of nodeIds) {
       const disk = new MemoryDisk(memoryBytesMax)
-      // The first founds the cluster, and lets the others in.
+      // The first broker founds the cluster, and the others join it.
       const isGuest = nodeId !== nodeIds[0]
       if (options.settings.isStateless !== true)
         await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
@@ -147,12 +150,15 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** `host:port` of each broker for Kafka clients, in the order of their numbers; the same over all their lives. */
+  /**
+   * `host:port` of each broker for Kafka clients, ordered by broker number. The addresses stay the same across
+   * restarts.
+   */
   get brokers(): string[] {
     return [...this.#members.values()].map(member => member.address)
   }
 
-  /** The same as one text, with commas between them. */
+  /** `brokers` as one comma-separated string. */
   get bootstrap(): string {
     return this.brokers.join(',')
   }
@@ -163,19 +169,25 @@ export class TestCluster implements AsyncDisposable {
     return advertise && addressText(advertise)
   }
 
-  /** As a broker's: good for all of them, over all their lives. */
+  /** Like a broker's `tlsFor`. The result is valid for all brokers, also after restarts. */
   tlsFor(user?: string): ClientTls {
     return clientTls(this.#options.tls, user)
   }
 
-  /** What a single broker offers: records, faults, calls. Throws `CLOSED` while it does not serve; after a restart it is another. */
+  /**
+   * The API of a single broker: records, faults and calls. Throws `CLOSED` while that broker is not serving. After a
+   * restart it returns a new object.
+   */
   broker(id: number): ClusterBroker {
     const member = this.#member(id)
     if (member.broker === null) throw member.trouble
     return member.broker
   }
 
-  /** As a broker's `createTopic`, by one that can. In a cluster of three every partition has three copies. */
+  /**
+   * Like a broker's `createTopic`, through any available broker. In a cluster of three, every partition has three
+   * replicas.
+   */
   async createTopic(name: string, options: TopicOptions = {}): Promise<void> {
     this.#assertOpen()
     const [broker] = this.#serving
@@ -184,8 +196,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * The number of the broker that writes a partition: its leader, as Kafka has it. While there is none, after a failure, this waits
-   * for the next. Where brokers are parted it is one of the side that can go on. Throws `NOT_FOUND`, and `TIMED_OUT` after 30 s.
+   * The number of the broker that writes a partition, which Kafka calls its leader. After a failure this waits for the
+   * next leader. During a network partition it returns a broker on the majority side. Throws `NOT_FOUND`, or
+   * `TIMED_OUT` after 30 s.
    */
   async writerOf(topic: string, partition: number): Promise<number> {
     const what = `partition ${shown(partition)} of the topic ${shown(topic)}`
@@ -197,7 +210,7 @@ export class TestCluster implements AsyncDisposable {
         if (partitionOf(any.engine, topic, partition) === undefined)
           throw new TidelogError('NOT_FOUND', `There is no ${what}.`)
       }
-      // Who was replaced and has not heard of it has a lower epoch.
+      // A replaced leader that has not learned of it yet has a lower epoch.
       const writers = places.filter(({ at }) => at?.isReady === true)
       writers.sort((a, b) => (b.at?.leaderEpoch ?? 0) - (a.at?.leaderEpoch ?? 0))
       return writers[0]?.engine.nodeId ?? null
@@ -214,7 +227,7 @@ export class TestCluster implements AsyncDisposable {
     if (this.#members.size + this.#adding >= brokersMax) throw wrongUse(`A cluster has ${brokersMax} brokers at most.`)
     const disk = new MemoryDisk(this.#options.memoryBytesMax)
     this.#adding++
-    // A stateless broker finds its cluster by itself, with an empty disk.
+    // A stateless broker starts with an empty disk and finds its cluster without a join.
     const free = (Math.max(...this.#links.nodeIds, ...this.#members.keys()) + this.#adding) as NodeId
     const joining = this.#options.settings.isStateless === true ? Promise.resolve({ nodeId: free }) : this.#join(disk)
     const { nodeId } = await joining.finally(() => this.#adding--)
@@ -234,8 +247,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Drains a broker and removes it for good, as `tidelog cluster drain --wait` and `remove` do. One that was killed is removed as dead.
-   * Throws `REFUSED` where too few brokers would be left for a topic, or records would be lost.
+   * Drains a broker and removes it permanently, as `tidelog cluster drain --wait` and `remove` do. A killed broker is
+   * removed as dead. Throws `REFUSED` if too few brokers would be left for a topic, or if records would be lost.
    */
   async remove(id: number): Promise<void> {
     const member = this.#member(id)
@@ -255,7 +268,7 @@ export class TestCluster implements AsyncDisposable {
         `broker ${id} is drained`,
         () => drains().find(one => one.nodeId === nodeId && one.isRemovable) ?? null,
       )
-      // Else it would end with an error when it hears of its removal.
+      // Stop it first, or it would fail with an error when it learns of its removal.
       await withWorkingSockets(() => this.#awake.during(() => member.stop()))
     }
     this.#members.delete(id)
@@ -292,8 +305,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Ends brokers as a process ends that is killed: at once, without a word to clients or to the others. What they have stored stays.
-   * One that does not run is left as it is.
+   * Kills brokers as if their processes were killed: immediately, without notifying clients or other brokers. Their
+   * stored data remains. A broker that is not running is ignored.
    */
   async kill(...ids: readonly number[]): Promise<void> {
     this.#assertOpen()
@@ -301,9 +314,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Brings brokers back that were killed; without a number, all of them. One that runs is stopped in order first, so that others take
-   * over what it has. Resolves when they serve clients again; where fewer than half of all run together nobody can, and they serve
-   * when others have come.
+   * Restarts the given brokers, or all killed brokers if none is given. A running broker is first shut down gracefully,
+   * so that others take over its partitions. Resolves when the brokers serve clients again. If no majority is running
+   * and connected, it resolves without that, and they serve once a majority is back.
    */
   async restart(...ids: readonly number[]): Promise<void> {
     this.#assertOpen()
@@ -318,9 +331,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Of a cluster with `stateless: true`: kills brokers, takes their disks away and starts them again; without a number, all of them.
-   * Everything that was acknowledged is still there. Resolves as `restart` does. A cluster that has lost most of its disks, but not all,
-   * waits ten seconds before it starts from its store.
+   * For a cluster with `stateless: true`: kills the given brokers (all by default), erases their disks and starts them
+   * again. Nothing that was acknowledged is lost. Resolves as `restart` does. A cluster that has lost most but not all
+   * of its disks waits ten seconds before it starts from the object store.
    */
   async wipe(...ids: readonly number[]): Promise<void> {
     this.#assertOpen()
@@ -334,8 +347,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Parts the brokers: those of different groups do not reach each other, as when a network breaks. Who is in none of them is together
-   * with all others who are not. Clients reach all of them. Takes the place of the partition before.
+   * Simulates a network partition: brokers in different groups cannot reach each other. Brokers that are not listed
+   * form one more group. Clients can still reach all brokers. Replaces any previous partition.
    */
   partition(...groups: readonly (readonly number[])[]): void {
     this.#assertOpen()
@@ -346,13 +359,13 @@ export class TestCluster implements AsyncDisposable {
     this.#links.part(sides)
   }
 
-  /** All brokers reach each other again. */
+  /** Ends the network partition, so that all brokers reach each other again. */
   heal(): void {
     this.#assertOpen()
     this.#links.part([])
   }
 
-  /** Ends all brokers at once; everything that they had is gone, and nothing is left open. Stop your clients before. */
+  /** Kills all brokers, discards their data and leaves nothing open. Stop your clients first. */
   close(): Promise<void> {
     return withWorkingSockets(() => {
       this.#closing ??= this.#awake.during(async () => {
@@ -380,7 +393,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** Resolves when all of them serve that can. */
+  /** Starts the members. Resolves when all brokers on the majority side are serving. */
   async #begin(members: readonly ClusterMember[]): Promise<void> {
     for (const member of members) void member.start().catch(() => {})
     await this.#until('the brokers are ready', async () => {
@@ -393,7 +406,7 @@ export class TestCluster implements AsyncDisposable {
     })
   }
 
-  /** Those that run and reach each other, where they have a majority of the votes; else nobody can go on. */
+  /** The running brokers that reach each other and hold a majority of the votes. Empty if there is no such majority. */
   get #together(): readonly ClusterMember[] {
     const running = [...this.#members.values()].filter(({ isRunning }) => isRunning)
     const sides = running.map(one => running.filter(other => this.#links.areTogether(one.nodeId, other.nodeId)))
@@ -410,14 +423,17 @@ export class TestCluster implements AsyncDisposable {
     return this.#together.flatMap(({ broker }) => broker ?? [])
   }
 
-  /** As a load balancer with a readiness check chooses. Without a majority, clients get the errors of any broker that runs. */
+  /**
+   * The brokers that a load balancer with a readiness check would choose. Without a majority, clients go to any running
+   * broker and get its errors.
+   */
   get #balanced(): readonly ClusterMember[] {
     const takesClients = ({ broker }: ClusterMember) => broker !== null
     const ready = this.#together.filter(takesClients)
     return ready.length > 0 ? ready : [...this.#members.values()].filter(takesClients)
   }
 
-  /** Each knows all others, and any of them may fail. */
+  /** Whether every broker sees all others as up and the quorum has all its voters, so that any one broker may fail. */
   get #isComplete(): boolean {
     const { size } = this.#members
     return this.#serving.every(({ engine }) => {
@@ -440,7 +456,9 @@ export class TestCluster implements AsyncDisposable {
     if (this.#closing !== null) throw new TidelogError('CLOSED', 'The cluster is closed.')
   }
 
-  /** What `probe` gives as soon as it is not null. Nothing tells when all of this changes, so it is asked again and again. */
+  /**
+   * Polls `probe` until it returns a non-null value. Polling is needed because no event covers all of these conditions.
+   */
   #until<T>(what: string, probe: () => Promise<T | null> | T | null): Promise<T> {
     return this.#awake.during(async () => {
       const untilMs = nodeClock.monotonicMs() + waitMsMax
@@ -467,7 +485,7 @@ function partitionOf(engine: Engine, topic: string, partition: number): Partitio
   return engine.topicByName(topic)?.partitions[partition]
 }
 
-/** Whether it knows of everything that was ever decided. */
+/** Whether the node has applied all committed metadata. */
 async function isCurrent({ node }: Engine): Promise<boolean> {
   return node.isLeader || node.catchUp()
 }

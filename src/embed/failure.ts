@@ -1,9 +1,9 @@
-/** What programs that have tidelog inside are told when something goes wrong: always a `TidelogError`, one sentence and a code. */
+/** Errors for programs that embed tidelog. Each is a `TidelogError` with a one-sentence message and a code. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 
-/** Kafka's errors that have a code of their own; any other is `REFUSED`. */
+/** The Kafka errors that map to a specific code. Any other maps to `REFUSED`. */
 const codes: Partial<Readonly<Record<KafkaErrorName, ErrorCode>>> = {
   UNKNOWN_TOPIC_OR_PARTITION: 'NOT_FOUND',
   UNKNOWN_TOPIC_ID: 'NOT_FOUND',
@@ -19,24 +19,24 @@ const codes: Partial<Readonly<Record<KafkaErrorName, ErrorCode>>> = {
   CORRUPT_MESSAGE: 'CORRUPT',
 }
 
-/** What was done; throws where it was refused. Kafka's name of the error stands behind the sentence. */
+/** Returns a successful result, or throws for a refused one. The Kafka error name is appended to the message. */
 export function orThrow<T>(done: Done<T>): { readonly error: 'NONE' } & T {
   if (done.error === 'NONE') return done as { readonly error: 'NONE' } & T
   const { error, message } = done as Refused
   throw new TidelogError(codes[error] ?? 'REFUSED', `${message} (${error})`)
 }
 
-/** An argument that cannot be used. */
+/** The error for an invalid argument. */
 export function wrongUse(sentence: string): TidelogError {
   return new TidelogError('USAGE', sentence)
 }
 
-/** An option that cannot be used. */
+/** The error for an invalid option. */
 export function wrongOption(sentence: string): TidelogError {
   return new TidelogError('CONFIG', sentence)
 }
 
-/** How a value is shown in an error. */
+/** Formats a value for an error message. */
 export function shown(value: unknown): string {
   if (typeof value === 'string') return value.length > 60 ? `'${value.slice(0, 60)}…'` : `'${value}'`
   if (typeof value === 'number' || typeof value === 'boolean' || value == null) return String(value)

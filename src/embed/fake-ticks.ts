@@ -1,6 +1,7 @@
 /**
- * Node's own sockets need `process.nextTick`. Where a test has faked the real one (Vitest does on request; Jest fakes only a copy), no
- * port can be opened or closed, and nothing in this package can change that. It is reported instead of a wait without end.
+ * Node's own sockets need `process.nextTick`. If a test has faked the real one (Vitest does on request; Jest fakes only
+ * a copy), no port can be opened or closed, and this package cannot work around that. So it throws an error instead of
+ * hanging.
  */
 import { PassThrough } from 'node:stream'
 import { isFake } from '../base/fake-timers.ts'

@@ -1,6 +1,6 @@
 /**
- * Whether an engine had to stop: its disk failed, or it met a fault of its own. It answers nothing any more then, so that whoever
- * waits for it is told here.
+ * Tracks whether an engine has stopped on a fatal error: a disk failure or a bug. A stopped engine never responds, so
+ * this class rejects the calls that wait for it.
  */
 export class Fate {
   readonly #onFatal: ((error: Error) => void) | undefined
@@ -11,26 +11,26 @@ export class Fate {
     this.#onFatal = onFatal
   }
 
-  /** Why it had to stop; null while it has not. */
+  /** The error that stopped the engine; null while it runs. */
   get error(): Error | null {
     return this.#error
   }
 
-  /** Counts once. */
+  /** Records a fatal error and calls `onFatal`. Only the first error counts. */
   met(error: Error): void {
     if (this.#error !== null) return
     this.end(error)
     this.#onFatal?.(error)
   }
 
-  /** It was made to stop: `onFatal` hears nothing of that. */
+  /** Records a deliberate stop and rejects the waiting calls, without calling `onFatal`. */
   end(error: Error): void {
     this.#error ??= error
     for (const reject of this.#waiting) reject(error)
     this.#waiting.clear()
   }
 
-  /** What the work comes to, or the error that keeps it from ever coming to anything. */
+  /** Returns the result of `work`, or rejects with the fatal error if the engine stops first. */
   async unlessMet<T>(work: () => Promise<T>): Promise<T> {
     if (this.#error !== null) throw this.#error
     const { promise, reject } = Promise.withResolvers<never>()

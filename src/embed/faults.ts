@@ -1,8 +1,8 @@
 /**
- * Faults on purpose: what a network or a broker does to its clients once in a while, done when a test asks for it.
+ * Fault injection: lets a test trigger the failures that clients occasionally see from a network or a broker.
  *
- * A rule holds for one API or for all, for one client id or for all, once or until it is taken back. Of several rules that fit
- * a request, the oldest is its fate.
+ * A fault rule applies to one API or all, and to one client id or all, either once or until it is removed. If several
+ * rules match a request, the oldest applies.
  */
 
 import type { ConnectionContext } from '../broker/request/context.ts'
@@ -15,21 +15,27 @@ import { shown, wrongUse } from './failure.ts'
 
 /** What happens to a request: at least one of `error`, `delayMs` and `drop`. */
 export interface Fault {
-  /** It is not handled, and answered with this error of Kafka's, for each topic and partition where the API has room for that. */
+  /**
+   * The request is not handled. It fails with this Kafka error, for each topic and partition if the API has such error
+   * fields.
+   */
   readonly error?: Exclude<KafkaErrorName, 'NONE'>
-  /** It is held back so long, and what comes behind it on its connection; then handled, unless there is an `error` or a `drop`. */
+  /**
+   * Delays the request, and later ones on its connection, by this long. It is then handled, unless `error` or `drop` is
+   * set.
+   */
   readonly delayMs?: number
-  /** Its connection is closed without an answer; it is not handled. */
+  /** Closes the connection without handling the request or responding. */
   readonly drop?: boolean
-  /** Only of clients with this id (`client.id`). */
+  /** Restricts the fault to clients with this `client.id`. */
   readonly clientId?: string
 }
 
-/** A fault that is waiting for its request. */
+/** A handle to an installed fault. */
 export interface FaultRule {
-  /** How many requests have met it. */
+  /** How many requests the fault has affected. */
   readonly met: number
-  /** Takes it back. */
+  /** Removes the fault. */
   remove(): void
 }
 
@@ -47,41 +53,41 @@ export class Faults {
   readonly #clock: Clock
   readonly #dropConnections: () => void
   #rules: readonly Rule[] = []
-  /** Of connections with a request that is held back: when it goes on. */
+  /** For each connection with a delayed request, a promise that resolves when the delay ends. */
   #held = new WeakMap<ConnectionContext, Promise<void>>()
   readonly #delays = new Map<Timer, () => void>()
 
-  /** Made by `startBroker`. */
+  /** Created by `startBroker`. */
   constructor(clock: Clock, dropConnections: () => void) {
     this.#clock = clock
     this.#dropConnections = dropConnections
   }
 
   /**
-   * Befalls the next request of an API (`'Produce'`, `'Fetch'`, … as in Kafka's documentation; `'*'` for any).
-   * Throws `USAGE` for an API that is not served, and for a fault that is none.
+   * Applies a fault to the next request of an API (`'Produce'`, `'Fetch'`, … as in Kafka's documentation; `'*'` for
+   * any). Throws `USAGE` for an unsupported API or an invalid fault.
    */
   once(api: string, fault: Fault): FaultRule {
     return this.#add(api, fault, true)
   }
 
-  /** Befalls every request of an API until it is removed, or the broker is reset. */
+  /** Applies a fault to every request of an API until the fault is removed or the broker is reset. */
   always(api: string, fault: Fault): FaultRule {
     return this.#add(api, fault, false)
   }
 
-  /** Closes all connections of Kafka clients now, whatever is under way there. They may connect again at once. */
+  /** Closes all Kafka client connections now, even with requests in flight. Clients may reconnect immediately. */
   dropConnections(): void {
     this.#dropConnections()
   }
 
-  /** Takes back every rule; what is held back goes on. */
+  /** Removes all faults and releases the delayed requests. */
   clear(): void {
     this.#rules = []
     this.release()
   }
 
-  /** @internal What is held back goes on. */
+  /** @internal Releases the delayed requests. */
   release(): void {
     for (const [timer, resolve] of [...this.#delays]) {
       timer.cancel()
@@ -95,7 +101,7 @@ export class Faults {
   readonly meet: Intercept = call => {
     const rule = this.#rules.find(({ api, fault }) => fits(call, api, fault))
     if (rule === undefined) {
-      // Behind one that is held back: on a slow network nothing overtakes.
+      // Wait behind a delayed request of the same connection, because a slow network does not reorder requests.
       return this.#held.get(call.connection)?.then(() => null) ?? null
     }
     rule.met++

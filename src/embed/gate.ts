@@ -1,6 +1,6 @@
 /**
- * Stands between the clients' connections and the broker, so that the broker can be exchanged behind them. While the gate is
- * closed requests wait in front of it, in order; those inside are brought to their end first.
+ * Sits between the client connections and the broker, so that the broker can be replaced while connections stay open.
+ * While the gate is shut, new requests wait in order, and requests in progress are finished first.
  */
 import type { Rope } from '../base/rope.ts'
 import type { AnswerFrame, Broker } from '../broker/broker.ts'
@@ -10,7 +10,7 @@ import { kafkaService } from '../server/kafka/dispatch.ts'
 import type { Service } from '../server/net/connection.ts'
 import type { AnswerSize } from '../server/net/connection-limits.ts'
 
-/** How long what is inside may take when the gate closes. */
+/** How long requests in progress may take to finish after the gate is shut. */
 const emptyMsMax = 5000
 
 export class Gate implements Service {
@@ -20,7 +20,9 @@ export class Gate implements Service {
   #closed: PromiseWithResolvers<void> | null = null
   #inside = 0
   #onEmpty: (() => void) | null = null
-  /** Of what is inside; aborts when the gate closes, so that nothing waits any more for what may come. */
+  /**
+   * Aborted when the gate is being emptied, so that requests in progress, such as fetches, stop waiting for new data.
+   */
   #passing = new AbortController()
   #visits = new WeakMap<ConnectionContext, ConnectionContext>()
 
@@ -37,23 +39,26 @@ export class Gate implements Service {
     return this.pass(() => this.#service.answer(frame, this.#visit(connection)))
   }
 
-  /** Aborts when those inside shall come to their end. */
+  /** Aborts when the requests in progress must finish. */
   get passing(): AbortSignal {
     return this.#passing.signal
   }
 
-  /** Does some work inside, at once while the gate is open. */
+  /** Runs `work` immediately if the gate is open, and otherwise once it opens. */
   pass<T>(work: () => Promise<T>): Promise<T> {
     return this.#closed === null ? this.#enter(work) : this.#closed.promise.then(() => this.pass(work))
   }
 
-  /** From here on everybody waits. Whoever shuts it opens it again; it may be shut several times over. */
+  /** Makes all new requests wait. Calls may be nested, and each needs a matching `open`. */
   shut(): void {
     this.#shut++
     this.#closed ??= Promise.withResolvers()
   }
 
-  /** Resolves when nobody is inside any more. `hurry` answers those who wait for others. */
+  /**
+   * Resolves when no request is in progress, or after `emptyMsMax`. `hurry` must complete the requests that wait for
+   * other clients.
+   */
   async emptied(hurry: () => Promise<void>): Promise<void> {
     this.#passing.abort()
     await hurry()
@@ -93,7 +98,7 @@ export class Gate implements Service {
   }
 }
 
-/** A connection as seen while the gate stays open: it ends with that. */
+/** A view of a connection whose signal also aborts when the gate is being emptied. */
 function visitOf(connection: ConnectionContext, passing: AbortSignal): ConnectionContext {
   const { principal, alias, clientHost, listener, advertised } = connection
   let signal: AbortSignal | null = null

@@ -1,11 +1,12 @@
-/** How far a group is behind: what lies between its commits and the ends of its partitions. */
+/** Computes a group's lag: the distance from its committed offsets to the ends of the partitions. */
 import type { Door } from '../broker/gateway/gateway.ts'
 import { lagIn } from '../broker/gateway/lag.ts'
 import { orThrow } from './failure.ts'
 
 /**
- * In records, over all partitions of the topics that the group has committed to, or of those named; a partition without a
- * commit counts from its first record. Null while the group has not committed anything there.
+ * The lag in records, summed over all partitions of `topics`, or by default of all topics for which the group has
+ * offsets. A partition without a committed offset counts from its log start offset. Null if the group has committed
+ * nothing, or nothing for one of the named topics.
  */
 export async function lagOf(door: Door, groupId: string, topics: readonly string[] | null): Promise<number | null> {
   let lag: number | null = null

@@ -1,6 +1,6 @@
 /**
- * The clock and the disk of one life of a broker, for brokers that can be killed inside their program. When the life is over no timer
- * comes due, nothing is written any more, and whoever waits for either waits for ever, as in a process that is gone.
+ * The clock and disk of one incarnation of an embedded broker that can be killed. After the incarnation ends, no timer
+ * fires and nothing more is written. Pending operations never settle, as in a dead process.
  */
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
@@ -10,7 +10,7 @@ const noTimer: Timer = { cancel: () => {} }
 export class Life {
   readonly clock: Clock
   readonly #timers = new Set<Timer>()
-  /** What the disk was asked before the end, and is still about to do. */
+  /** Disk operations that have started and not yet finished. */
   readonly #underWay = new Set<Promise<unknown>>()
   readonly #files = new Set<DiskFile>()
   #isOver = false
@@ -27,7 +27,7 @@ export class Life {
     return this.#isOver
   }
 
-  /** Resolves when the disk has done what it had begun, and has no file open. */
+  /** Ends the incarnation. Resolves when the started disk operations have finished and all files are closed. */
   async end(): Promise<void> {
     this.#isOver = true
     for (const timer of this.#timers) timer.cancel()
@@ -37,7 +37,7 @@ export class Life {
     this.#files.clear()
   }
 
-  /** The same disk, as long as this life lasts. */
+  /** Wraps a disk so that it works only during this incarnation. */
   diskOf(disk: Disk): Disk {
     return {
       open: (path, mode) => this.#do(async () => this.#fileOf(await disk.open(path, mode))),
@@ -61,7 +61,7 @@ export class Life {
       truncate: size => this.#do(() => file.truncate(size)),
       size: () => this.#do(() => file.size()),
       close: () => {
-        // Before it is closed: the end would close it again.
+        // Remove it first, or `end` would close it a second time.
         this.#files.delete(file)
         return this.#do(() => file.close())
       },

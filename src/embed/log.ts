@@ -1,7 +1,7 @@
 /**
- * The log by itself, inside a program: what it appends is on disk when it is told so, and stays until it is trimmed. The same
- * engine as the broker's, without a port; a log is a topic of one partition, and a cursor what a group has committed, so that
- * `tidelog start` on the directory shows both to Kafka clients later.
+ * An embedded log without a broker around it. An append is on disk when it resolves, and stays until it is trimmed. It
+ * uses the broker's engine but opens no port. A log is a topic with one partition, and a cursor is a group's committed
+ * offset, so `tidelog start` on the same directory later shows both to Kafka clients.
  */
 import { resolve } from 'node:path'
 import { TidelogError } from '../base/errors.ts'
@@ -28,35 +28,38 @@ import { type ReadOptions, readTopic } from './reading.ts'
 import { type Bytes, type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
 import { Turn } from './turn.ts'
 
-/** What `openLog` takes; everything may be left out. */
+/** Options of `openLog`. All are optional. */
 export interface LogOptions {
-  /** Which log of the directory; made where there is none. `'log'` when left out. */
+  /** The name of the log within the directory, `'log'` by default. The log is created if it does not exist. */
   readonly name?: string
-  /** Configs under Kafka's names, of the node and of its logs. By default nothing is ever deleted (`log.retention.ms` is -1). */
+  /** Broker and log configs under Kafka's names. By default nothing is ever deleted (`log.retention.ms` is -1). */
   readonly configs?: Readonly<Record<string, string | number | boolean>>
-  /** What is written to standard error: nothing by default. */
+  /** The level of messages written to standard error. Silent by default. */
   readonly logLevel?: 'silent' | LogLevel
-  /** Told when the log had to stop because its disk failed; every call fails with that error from then on. */
+  /** Called if the log has stopped because its disk failed. Every later call fails with that error. */
   readonly onFatal?: (error: Error) => void
 }
 
 /** A record of a log; see `ConsumedRecord`. */
 export type LogRecord = Omit<ConsumedRecord, 'topic' | 'partition'>
 
-/** As for a topic of a broker, but there is one partition. */
+/** Like the options for reading a broker's topic, but a log has only one partition. */
 export type LogReadOptions = Omit<ReadOptions, 'partition' | 'isolation'>
 
 export interface LogStats {
-  /** The offset of the oldest record, and the one that the next gets. */
+  /** `start` is the offset of the oldest record, and `end` is the offset that the next record will get. */
   readonly start: number
   readonly end: number
-  /** Of all segments from the start on. */
+  /** The total size of all segments from `start` on. */
   readonly bytes: number
   readonly segments: readonly LogSegment[]
 }
 
 export interface LogSegment {
-  /** The offset of its first record, and the one behind its last; null while it is open. */
+  /**
+   * `base` is the offset of the first record. `end` is the offset after the last record, or null while the segment is
+   * open.
+   */
   readonly base: number
   readonly end: number | null
   readonly bytes: number
@@ -66,7 +69,7 @@ const logConfigs: Readonly<Record<string, string>> = {
   'tidelog.journal.bytes': String(64 << 20),
   'tidelog.log.cache.bytes': String(16 << 20),
   'offsets.topic.num.partitions': '1',
-  // Neither records nor cursors go by age.
+  // Neither records nor cursors expire.
   'log.retention.ms': '-1',
   'offsets.retention.minutes': '2147483647',
   'num.partitions': '1',
@@ -82,10 +85,11 @@ const principal = 'embedded'
 const abandonMs = 1000
 
 /**
- * Opens a log in a directory, which is made where it is missing and belongs to this process until the log is closed.
+ * Opens a log in a directory. The directory is created if necessary, and is locked by this process until the log is
+ * closed.
  *
- * Throws a `TidelogError`: `CONFIG` for options or a directory that cannot be used, `DATA_DIR_IN_USE` when somebody else has it,
- * `CORRUPT` or `FORMAT` when it cannot be read.
+ * Throws a `TidelogError`: `CONFIG` for invalid options or an unusable directory, `DATA_DIR_IN_USE` if another broker
+ * or log has locked the directory, and `CORRUPT` or `FORMAT` if it cannot be read.
  *
  *     await using log = await openLog('./events')
  *     const offset = await log.append('something happened')
@@ -111,7 +115,7 @@ export async function openLog(directory: string, options: LogOptions = {}): Prom
   })
 }
 
-/** The directory behind one or several logs. */
+/** A data directory and its engine, shared by all logs in it. */
 class LogDirectory {
   readonly path: string
   readonly #backend: Backend
@@ -168,19 +172,19 @@ class LogDirectory {
     return this.#closing.signal
   }
 
-  /** Throws when the directory is closed, or had to stop. */
+  /** Throws if the directory is closed or has stopped on a fatal error. */
   get door(): Door {
     this.#assertOpen()
     return this.#door
   }
 
-  /** Does something that the process stays alive for. */
+  /** Runs `work` and keeps the process alive until it ends. */
   during<T>(work: () => Promise<T>): Promise<T> {
     this.#assertOpen()
     return this.#awake.during(() => this.#fate.unlessMet(work))
   }
 
-  /** The log of that name, made where there is none. */
+  /** Returns the log with this name, and creates it if necessary. */
   async log(name: string): Promise<Log> {
     if (typeof name !== 'string') throw wrongOption(`A log's name must be a string, not ${shown(name)}.`)
     const found = this.door.topic(name)
@@ -191,7 +195,7 @@ class LogDirectory {
     throw wrongOption(`The topic ${name} has ${topic.partitions.length} partitions; a log has one.`)
   }
 
-  /** What is appended to the log of that name: one for all who have it open. */
+  /** The append batcher of the named log, shared by all `Log` objects for it. */
   turnOf(name: string): Turn {
     const known = this.#turns.get(name)
     if (known !== undefined) return known
@@ -226,7 +230,7 @@ class LogDirectory {
   async #close(): Promise<void> {
     this.#closing.abort()
     try {
-      // What had to stop cannot be closed in order: it may never answer.
+      // After a fatal error a graceful shutdown might never finish, so the wait is bounded.
       if (this.#fate.error === null) await this.#backend.close()
       else await Promise.race([this.#backend.close().catch(() => {}), sleep(nodeClock, abandonMs)])
     } finally {
@@ -242,34 +246,39 @@ export class Log implements AsyncDisposable {
   readonly #directory: LogDirectory
   readonly #turn: Turn
 
-  /** @internal Made by `openLog`. */
+  /** @internal Created by `openLog`. */
   constructor(directory: LogDirectory, name: string) {
     this.#directory = directory
     this.#turn = directory.turnOf(name)
     this.name = name
   }
 
-  /** Where it lies. */
+  /** The path of the log's directory. */
   get directory(): string {
     return this.#directory.path
   }
 
-  /** Appends one record: a text or bytes, or a record with a key and headers. It is durable when this resolves with its offset. */
+  /**
+   * Appends one record: a string, bytes, or a record with a key and headers. Resolves with its offset once it is
+   * durable.
+   */
   async append(record: Bytes | ProducerRecord): Promise<number> {
     return this.#turn.append(draftOf(record))
   }
 
   /**
-   * Appends several records, all or none of them, one behind the other; durable when this resolves with the offset of the first.
-   * Appends that are under way together share their sync, and single ones that are made in one go a batch. Throws `TOO_LARGE` when they do not
-   * fit into one batch (`message.max.bytes`, 1 MiB), `OVERLOADED` and `TIMED_OUT` for what may be tried again.
+   * Appends several records atomically, at consecutive offsets. Resolves with the first offset once they are durable.
+   * Concurrent appends share one fsync, and single appends made in the same tick share one batch.
+   *
+   * Throws `TOO_LARGE` if the records do not fit into one batch (`message.max.bytes`, 1 MiB), and `OVERLOADED` or
+   * `TIMED_OUT` for retriable failures.
    */
   async appendAll(records: readonly (Bytes | ProducerRecord)[]): Promise<number> {
     if (!Array.isArray(records)) throw wrongUse(`appendAll takes an array of records, not ${shown(records)}.`)
     return this.#turn.appendAll(records.map(draftOf))
   }
 
-  /** The records from somewhere on, by default all that are there now; see `ReadOptions`. */
+  /** Reads records, by default all that exist now; see `ReadOptions`. */
   async *read(options: LogReadOptions = {}): AsyncGenerator<LogRecord, void> {
     checkNames(options, readOptionNames, 'read')
     const directory = this.#directory
@@ -282,21 +291,22 @@ export class Log implements AsyncDisposable {
     }
   }
 
-  /** A place in the log that outlives the process, by its name; there may be many. */
+  /** Returns a named position in the log that survives restarts. A log can have many cursors. */
   cursor(name: string): Cursor {
     if (typeof name !== 'string' || name === '') throw wrongUse(`A cursor's name must be a string, not ${shown(name)}.`)
     return new Cursor(this, this.#directory, name)
   }
 
-  /** Ends the open segment: what is appended from here on goes to the next. One without records stays open. */
+  /** Seals the open segment, so that later appends go to a new one. An empty segment stays open. */
   async seal(): Promise<void> {
     this.#turn.flush()
     await this.#directory.seal(this.#topic())
   }
 
   /**
-   * Takes away the records below an offset; durable when this resolves with the offset of the oldest that is left. Whole segments
-   * below it are removed from disk after `file.delete.delay.ms` (a minute). Throws `OUT_OF_RANGE` for an offset behind the end.
+   * Deletes the records below an offset. Resolves with the new start offset once that is durable. Whole segments below
+   * it are removed from disk after `file.delete.delay.ms` (a minute). Throws `OUT_OF_RANGE` for an offset beyond the
+   * end.
    */
   async trim(before: number): Promise<number> {
     if (!Number.isSafeInteger(before) || before < 0)
@@ -315,12 +325,12 @@ export class Log implements AsyncDisposable {
     return { start, end, bytes, segments: kept.map(({ base, end, bytes }) => ({ base, end, bytes })) }
   }
 
-  /** Another log of the same directory, made where there is none. Closing one closes all. */
+  /** Opens another log in the same directory, and creates it if necessary. Closing one of them closes all. */
   async beside(name: string): Promise<Log> {
     return this.#directory.log(name)
   }
 
-  /** Makes durable what is under way, and lets go of the directory. */
+  /** Makes the pending appends durable and unlocks the directory. */
   close(): Promise<void> {
     return this.#directory.close()
   }
@@ -338,13 +348,13 @@ export class Log implements AsyncDisposable {
   }
 }
 
-/** A durable place in a log; see `Log.cursor`. */
+/** A durable position in a log; see `Log.cursor`. */
 export class Cursor {
   readonly name: string
   readonly #log: Log
   readonly #directory: LogDirectory
 
-  /** @internal Made by `Log.cursor`. */
+  /** @internal Created by `Log.cursor`. */
   constructor(log: Log, directory: LogDirectory, name: string) {
     this.#log = log
     this.#directory = directory
@@ -358,7 +368,10 @@ export class Cursor {
     return orThrow(committed).offsets[0] ?? null
   }
 
-  /** Moves the cursor, forwards or back; durable when this resolves. Behind a record that was worked off, save its offset + 1. */
+  /**
+   * Moves the cursor forwards or back, and resolves once that is durable. After processing a record, save its offset +
+   * 1.
+   */
   async save(offset: number): Promise<void> {
     if (!Number.isSafeInteger(offset) || offset < 0)
       throw wrongUse(`An offset must be a whole number, not ${shown(offset)}.`)
@@ -366,7 +379,9 @@ export class Cursor {
     orThrow(await this.#directory.during(() => door.commit(this.name, this.#log.name, 0, offset as Offset)))
   }
 
-  /** The records from the cursor on, from the oldest where nothing was saved. The cursor does not move by itself. */
+  /**
+   * Reads from the cursor's position, or from the oldest record if none was saved. Reading does not move the cursor.
+   */
   async *read(options: Omit<LogReadOptions, 'from'> = {}): AsyncGenerator<LogRecord, void> {
     const { start } = this.#log.stats()
     const from = Math.max((await this.position()) ?? start, start)

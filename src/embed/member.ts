@@ -1,4 +1,6 @@
-/** One broker of a cluster inside a program, over all its lives: its disk and its ports stay when it is killed. */
+/**
+ * One broker of an embedded cluster, across all its incarnations. It keeps its disk and its ports when it is killed.
+ */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { loadIdentity, type NodeIdentity } from '../cluster/identity.ts'
@@ -22,7 +24,7 @@ import { MemoryDisk } from './memory-disk.ts'
 export interface MemberParts {
   readonly nodeId: NodeId
   readonly nodeIds: readonly NodeId[]
-  /** It has an identity already, unless the broker is stateless. */
+  /** The disk already holds a node identity, unless the broker is stateless. */
   readonly disk: Disk
   readonly links: Links
   readonly options: CheckedClusterOptions
@@ -32,7 +34,7 @@ export interface MemberParts {
 interface Running {
   readonly life: Life
   readonly ending: AbortController
-  /** Comes to its end in any case, once `ending` says so. */
+  /** Always settles once `ending` is aborted. */
   readonly opening: Promise<EmbeddedBroker>
   broker: EmbeddedBroker | null
 }
@@ -43,9 +45,9 @@ export class ClusterMember {
   #disk: Disk
   #ports: OwnPorts | null = null
   #running: Running | null = null
-  /** Why it could not start. */
+  /** The error of the last start, if that failed. */
   #failure: unknown = null
-  /** Ends of lives, one after the other. */
+  /** Resolves when the previous incarnation has ended. The next one waits for it. */
   #ended: Promise<void> = Promise.resolve()
 
   constructor(parts: MemberParts) {
@@ -54,27 +56,27 @@ export class ClusterMember {
     this.#disk = parts.disk
   }
 
-  /** It was started, and not ended since; it may wait for others. */
+  /** Whether the broker was started and not stopped since. It may still be waiting for other brokers. */
   get isRunning(): boolean {
     return this.#running !== null
   }
 
-  /** Null while it does not serve. */
+  /** Null while the broker is not serving. */
   get broker(): EmbeddedBroker | null {
     return this.#running?.broker ?? null
   }
 
-  /** For clients, whether it runs or not. */
+  /** `host:port` for Kafka clients, whether or not the broker is running. */
   get address(): string {
     return addressText(this.kafka)
   }
 
-  /** The same in parts. */
+  /** `address` as host and port. */
   get kafka(): Address {
     return { host: this.#parts.options.settings.host, port: this.#ports?.kafka ?? 0 }
   }
 
-  /** Why it does not serve. */
+  /** An error that says why the broker is not serving. */
   get trouble(): TidelogError {
     if (this.#failure !== null) {
       return new TidelogError('CLOSED', `Broker ${this.nodeId} could not start.`, this.#failure)
@@ -83,13 +85,13 @@ export class ClusterMember {
     return new TidelogError('CLOSED', `Broker ${this.nodeId} ${why}.`)
   }
 
-  /** Resolves when it serves clients, which takes a quorum. */
+  /** Resolves when the broker serves clients, which needs a quorum. */
   async start(discard: Discard | null = null): Promise<void> {
     this.#running ??= this.#begin(discard)
     await this.#running.opening
   }
 
-  /** Ends as a process does that is killed. */
+  /** Stops the broker abruptly, like a killed process. */
   kill(): Promise<void> {
     return this.#end(async (broker, life) => {
       this.#parts.links.cut(this.nodeId)
@@ -97,13 +99,13 @@ export class ClusterMember {
     })
   }
 
-  /** Kills it, and takes its disk away. */
+  /** Kills the broker and replaces its disk with an empty one. */
   wipe(): Promise<void> {
     this.#disk = new MemoryDisk(this.#parts.options.memoryBytesMax)
     return this.kill()
   }
 
-  /** Hands over to others, and ends in order. */
+  /** Shuts the broker down gracefully, handing its partitions over to others. */
   stop(): Promise<void> {
     return this.#end(broker => broker.close())
   }
@@ -140,7 +142,7 @@ export class ClusterMember {
     const onDiscard = (why: Discard) => {
       if (signal.aborted) return
       void this.kill()
-      // `trouble` has the reason of a start that fails.
+      // If the start fails, `trouble` reports why.
       this.start(why).catch(() => {})
     }
     const member = { disk, clock: life.clock, signal, enterCluster, reopening: { discard, onDiscard } }

@@ -1,9 +1,9 @@
 /**
- * A disk in memory, for brokers that live as long as their program: nothing is written anywhere, and what it holds can be kept
- * aside and put back in no time.
+ * An in-memory disk for brokers that last only as long as their program. Its contents can be snapshotted and restored
+ * without copying data.
  *
- * A file is a table of pages; pages of zeros, of which the journal is full before its first use, are not there at all. Pages
- * that a snapshot shares are copied when they are first written to.
+ * A file is a table of pages. Pages of zeros, which fill the journal before its first use, are not stored. Pages shared
+ * with a snapshot are copied on the first write.
  */
 
 import { invariant } from '../base/invariant.ts'
@@ -15,18 +15,18 @@ const zeros = Buffer.alloc(pageBytes)
 
 interface Page {
   readonly bytes: Buffer
-  /** The disk that may write to it; any other copies it first. */
+  /** The disk that may write to this page in place. Any other disk copies it first. */
   readonly owner: symbol
 }
 
 interface File {
   pages: Map<number, Page>
   size: number
-  /** It has no name any more, and what it takes up is not counted: somebody may still have it open. */
+  /** Whether the file was deleted. It may still be open, but its pages no longer count as used space. */
   isRemoved: boolean
 }
 
-/** What a disk holds at one moment; never changes. */
+/** An immutable snapshot of a disk's contents. */
 export interface DiskImage {
   readonly files: ReadonlyMap<string, Readonly<File>>
   readonly folders: ReadonlySet<string>
@@ -37,11 +37,11 @@ export class MemoryDisk implements Disk {
   readonly #bytesMax: number
   readonly #files = new Map<string, File>()
   readonly #folders: Set<string>
-  /** Changes with each snapshot: what it had is shared from then on. */
+  /** Replaced at each snapshot, which makes all existing pages copy-on-write. */
   #owner = Symbol('disk')
   #usedBytes: number
 
-  /** Files beyond `bytesMax` together are refused with ENOSPC, as by a disk that is full. */
+  /** A write that takes the total size beyond `bytesMax` fails with ENOSPC, as on a full disk. */
   constructor(bytesMax: number, image: DiskImage = { files: new Map(), folders: new Set(['']), usedBytes: 0 }) {
     this.#bytesMax = bytesMax
     this.#folders = new Set(image.folders)
@@ -49,7 +49,7 @@ export class MemoryDisk implements Disk {
     for (const [path, file] of image.files) this.#files.set(path, copyOf(file))
   }
 
-  /** What the disk holds now, as it would be found after the process ended at this moment. */
+  /** The disk's contents, as they would be found if the process ended now. */
   snapshot(): DiskImage {
     this.#owner = Symbol('disk')
     const files = new Map([...this.#files].map(([path, file]) => [path, copyOf(file)]))
@@ -107,7 +107,7 @@ export class MemoryDisk implements Disk {
   }
 
   readonly #pages: Pages = {
-    /** A page that may be written to. */
+    /** Returns a writable page, allocating or copying it if necessary. */
     writable: (file, index) => {
       const page = file.pages.get(index)
       if (page?.owner === this.#owner) return page.bytes
@@ -168,7 +168,7 @@ class MemoryFile implements DiskFile {
     return this.sync()
   }
 
-  /** A turn of the event loop: what is written meanwhile shares the next sync, as on a real disk. */
+  /** Takes one event loop iteration, so that writes made meanwhile share the next sync, as on a real disk. */
   sync(): Promise<void> {
     this.#opened()
     return nextTurn()
@@ -206,7 +206,7 @@ class MemoryFile implements DiskFile {
   }
 }
 
-/** Visits the parts of a range that lie in one page each. */
+/** Splits a byte range at page boundaries and calls `visit` for each part. */
 function eachPage(
   position: number,
   count: number,

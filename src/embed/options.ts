@@ -1,4 +1,4 @@
-/** The options of an embedded broker: checked, and as the settings of a node of its size. */
+/** Validates the options of an embedded broker and converts them to the settings of a small node. */
 import { TidelogError } from '../base/errors.ts'
 import { parseBrokerConfigs } from '../config/configs.ts'
 import { nearestName } from '../config/nearest-name.ts'
@@ -18,40 +18,55 @@ import { shown, wrongOption } from './failure.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'
 
-/** What `startBroker` takes; everything may be left out. */
+/** Options of `startBroker`. All are optional. */
 export interface BrokerStartOptions {
-  /** `'memory'` (the default): gone with the broker. `{ dir }`: a data directory, made where it is missing, kept at the end. */
+  /**
+   * `'memory'` (the default) discards the data when the broker closes. `{ dir }` names a data directory, which is
+   * created if necessary and kept afterwards.
+   */
   readonly storage?: 'memory' | { readonly dir: string }
-  /** As with `--stateless`: everything is in an object store, and `wipe()` loses nothing. The store is a temporary folder until `close()`. */
+  /**
+   * Like `--stateless`: all data is in an object store, so `wipe()` loses nothing. The store is a temporary folder that
+   * `close()` deletes.
+   */
   readonly stateless?: boolean
-  /** With `stateless`, as `--journal-store`: a folder that acknowledges records before the store has them. It is kept at the end. */
+  /**
+   * With `stateless`, like `--journal-store`: a folder for the journal, so that records are acknowledged before the
+   * object store has them. It is kept after `close()`.
+   */
   readonly journalStore?: string
   /** The Kafka port on 127.0.0.1; 0, the default, takes a free one. */
   readonly port?: number
-  /** The text protocol's port: closed when left out or false, true or 0 for a free one. */
+  /** The text protocol's port. Disabled if omitted or false; true or 0 picks a free port. */
   readonly text?: boolean | number
-  /** The port of the console, health, metrics and the JSON API: closed when left out or false, true or 0 for a free one. */
+  /**
+   * The port of the console, health, metrics and the JSON API. Disabled if omitted or false; true or 0 picks a free
+   * port.
+   */
   readonly http?: boolean | number
-  /** With `http`, as `--console`: `'on'` when left out. */
+  /** With `http`, like `--console`. Defaults to `'on'`. */
   readonly console?: ConsoleMode
   /** Broker configs under Kafka's own names, as in `{ 'num.partitions': 3 }`; docs/configs.md has them all. */
   readonly configs?: Readonly<Record<string, string | number | boolean>>
-  /** With `storage: 'memory'`, what it may hold; beyond that producers are told that the disk is full. 1 GiB when left out. */
+  /** The capacity with `storage: 'memory'`, 1 GiB by default. Beyond it, producers get the error for a full disk. */
   readonly memoryBytesMax?: number
-  /** How many requests `calls` remembers, the newest; 0 for none. 1000 when left out. */
+  /** How many of the latest requests `calls` keeps, 1000 by default. 0 disables recording. */
   readonly callsMax?: number
   /**
-   * Who may log in, by name with a password. With one of them everybody has to: the first is a super user, the others may do what
-   * rules allow (`addRule`).
+   * SASL users, as passwords by name. If there is any user, every client must authenticate. The first is a super user;
+   * the others may do what ACLs allow (`addRule`).
    */
   readonly users?: Readonly<Record<string, string>>
-  /** Every door speaks TLS. `true`: with certificates that the broker makes for itself and, by `tlsFor`, for clients. */
+  /**
+   * Enables TLS on every listener. With `true`, the broker generates its own certificate, and client certificates
+   * through `tlsFor`.
+   */
   readonly tls?: boolean | TlsOptions
-  /** What is written to standard error: nothing by default. */
+  /** The level of messages written to standard error. Silent by default. */
   readonly logLevel?: 'silent' | LogLevel
   /**
-   * Told when the broker had to stop because its disk failed, or by a fault of its own; nothing is acknowledged afterwards and
-   * every call fails with that error.
+   * Called if the broker has stopped because of a disk failure or an internal error. Nothing is acknowledged
+   * afterwards, and every call fails with that error.
    */
   readonly onFatal?: (error: Error) => void
 }
@@ -69,14 +84,14 @@ export interface CheckedOptions {
 
 const mib = 1 << 20
 
-/** What a broker in a program has instead of the defaults of one with a machine to itself. */
+/** Config defaults for an embedded broker. The usual ones assume a dedicated machine. */
 const embeddedConfigs: Readonly<Record<string, string>> = {
   'tidelog.journal.bytes': String(64 * mib),
   'tidelog.log.cache.bytes': String(16 * mib),
   'tidelog.request.budget.bytes': String(32 * mib),
-  // A client that is stopped may wait for its last fetch first: kafkajs does, and lets it wait for five seconds.
+  // A stopping client may first wait for its last fetch. kafkajs does, and its fetches wait up to five seconds.
   'tidelog.fetch.wait.max.ms': '250',
-  // A partition costs a little at each start, and few groups fit into a program.
+  // Each partition slows the start a little, and one program has few groups.
   'offsets.topic.num.partitions': '1',
 }
 /** Requests to a temporary folder cost nothing. */
@@ -84,7 +99,10 @@ const statelessConfigs = { 'tidelog.flush': 'store', 'tidelog.store.ack.ms': '5'
 const journalFileBytes = 4 * mib
 const memoryBytesDefault = 1024 * mib
 const callsDefault = 1000
-/** Of what the process may have open: many brokers share it, with sockets besides. */
+/**
+ * A broker's files may use one eighth of the process's file descriptor limit, which it shares with other brokers and
+ * with sockets.
+ */
 const openFilesShare = 8
 
 const optionNames: ReadonlySet<string> = new Set([
@@ -104,7 +122,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'onFatal',
 ] satisfies (keyof BrokerStartOptions)[])
 
-/** Throws `CONFIG` with what is wrong. */
+/** Throws `CONFIG` for an invalid option. */
 export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   checkNames(options, optionNames, 'startBroker')
   const { logLevel = 'silent', memoryBytesMax = memoryBytesDefault, callsMax = callsDefault, onFatal } = options
@@ -166,7 +184,7 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   }
 }
 
-/** Refuses what no option is called. */
+/** Throws `CONFIG` for an unknown option name. */
 export function checkNames(options: object, known: ReadonlySet<string>, of: string): void {
   if (typeof options !== 'object' || options === null) throw wrongOption(`${of} takes an object with options.`)
   for (const name of Object.keys(options)) {
@@ -193,7 +211,7 @@ export function checkConfigs(
   return parsed.value
 }
 
-/** Small journal files, so that many fit into one process. */
+/** Uses small journal files, so that many brokers fit into one process. */
 export function sizesFor({ settings }: Settings['broker']): LogStoreSettings {
   const sizes = nodeLogSettings({
     journalBytes: settings.journalBytesMax,

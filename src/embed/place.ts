@@ -1,6 +1,6 @@
 /**
- * Where an embedded broker keeps everything: in memory or in a directory. What it holds can be kept aside, put back, and taken
- * away. But for `snapshot` in memory, the engine must be closed meanwhile.
+ * The storage of an embedded broker: memory or a directory. Its contents can be snapshotted, restored and cleared. The
+ * engine must be closed during these operations, except for `snapshot` in memory.
  */
 import * as fs from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -15,20 +15,20 @@ import { type DiskImage, MemoryDisk } from './memory-disk.ts'
 
 export interface Place {
   readonly disk: Disk
-  /** The data directory; null for none. */
+  /** The data directory; null for storage in memory. */
   readonly dir: string | null
   /** Whether `snapshot` may be called while the engine is open. */
   readonly isLive: boolean
-  /** Keeps aside what is there; the key is for `restore`. */
+  /** Saves the current contents and returns a handle for `restore`. */
   snapshot(): Promise<Kept>
   restore(kept: Kept): Promise<Disk>
-  /** Takes everything away. The node that begins anew is of the same cluster, so that clients take it for what they knew. */
+  /** Deletes all data. The new node keeps the cluster id, so that clients accept it as the cluster they knew. */
   clear(clusterId: TopicId): Promise<Disk>
-  /** Forgets what was kept aside. */
+  /** Deletes the snapshots. */
   close(): Promise<void>
 }
 
-/** What was kept aside. */
+/** A saved snapshot. */
 export type Kept =
   | { readonly kind: 'image'; readonly image: DiskImage }
   | { readonly kind: 'folder'; readonly path: string }
@@ -86,7 +86,7 @@ export function directoryPlace(dir: string, random: Random): Place {
   }
 }
 
-/** What tidelog keeps in a data directory, and nothing that somebody else put there. */
+/** The entries that tidelog creates in a data directory. Other files there are left alone. */
 const ownNames = /^(?:identity|metadata|checkpoint\.\d+|journal|topics|.+\.tmp)$/
 
 async function namesIn(dir: string): Promise<string[]> {
@@ -97,7 +97,7 @@ async function removeOwn(dir: string): Promise<void> {
   for (const name of await namesIn(dir)) await fs.rm(join(dir, name), { recursive: true, force: true })
 }
 
-/** Synced file by file: what is acknowledged afterwards builds on it. */
+/** Syncs every copied file, because writes acknowledged later depend on it. */
 async function copyOwn(from: string, to: string): Promise<void> {
   for (const name of await namesIn(from)) await copy(join(from, name), join(to, name))
   await syncFolder(to)

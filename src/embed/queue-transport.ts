@@ -1,4 +1,4 @@
-/** The calls of a queue as calls of a broker in this process. */
+/** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { AddedRecord } from '../broker/gateway/add-records.ts'
 import type { Door } from '../broker/gateway/gateway.ts'
@@ -8,7 +8,7 @@ import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds
 import type { TakenRecord } from '../broker/queues/api.ts'
 import { bufferOf, type Delivery, type OutgoingRecord, type Transport } from '../client/transport.ts'
 
-/** Runs work with the gateway of a broker that serves now. */
+/** Runs `work` with the gateway of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Door) => Promise<T>) => Promise<T>
 
 const codes: Readonly<Record<RefusalKind, ErrorCode>> = {

@@ -1,4 +1,4 @@
-/** Reading a topic as an async iterator: every record from somewhere on, up to the end or as they come. */
+/** Reads a topic as an async iterator, from a start position up to the current end or indefinitely. */
 
 import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
@@ -9,45 +9,45 @@ import { orThrow, shown, wrongUse } from './failure.ts'
 import { checkNames } from './options.ts'
 import { type ConsumedRecord, consumed, timeOf } from './records.ts'
 
-/** Where reading begins and ends; everything may be left out. */
+/** Where reading begins and ends. All options are optional. */
 export interface ReadOptions {
-  /** The partitions to read: all when left out. */
+  /** The partitions to read. Defaults to all. */
   readonly partition?: number | readonly number[]
   /**
-   * `'earliest'` (the default), `'latest'` (only what comes from now on), an offset (the same in each partition), or a date:
-   * the first record at or after it.
+   * `'earliest'` (the default), `'latest'` (only new records), an offset (the same in each partition), or a date (the
+   * first record at or after it).
    */
   readonly from?: 'earliest' | 'latest' | number | Date
   /**
-   * `'end'` (the default): up to what is there when the iteration begins. `'never'`: on and on, waiting for what comes, until the
-   * loop is left, the signal aborts or the broker closes.
+   * `'end'` (the default) stops at the end offsets that apply when the iteration begins. `'never'` keeps waiting for
+   * new records until the loop exits, the signal aborts or the broker closes.
    */
   readonly until?: 'end' | 'never'
   /**
-   * `'uncommitted'` (the default, as with Kafka's consumers): all records as they are written. `'committed'`: those of transactions only
-   * when they are committed, and nothing behind one that is open.
+   * `'uncommitted'` (the default, as for Kafka's consumers) returns all records as they are written. `'committed'`
+   * returns transactional records only once they are committed, and nothing after the start of an open transaction.
    */
   readonly isolation?: 'uncommitted' | 'committed'
   /** Ends the iteration without an error. */
   readonly signal?: AbortSignal
 }
 
-/** What reading asks of the broker behind it. */
+/** The broker's side of a read. */
 export interface ReadSource {
-  /** Fails once it is not the broker any more that the reading began with. */
+  /** Returns the gateway. Throws if the broker was closed or reset since the read began. */
   door(): Door
-  /** Does some work that a reset waits for. */
+  /** Runs `work` as a request in progress, which a reset waits for. */
   pass<T>(work: (passing: AbortSignal) => Promise<T>): Promise<T>
 }
 
 interface Cursor {
   readonly partition: number
   next: Offset
-  /** Reading ends there; null for never. */
+  /** The offset at which reading stops; null to read indefinitely. */
   readonly end: Offset | null
 }
 
-/** How long one wait for more takes; then the source is asked again whether it is still there. */
+/** The longest single wait for new records. After it, the reader checks that the broker is still open. */
 const waitMs = 1000
 const bytesMax = 1 << 20
 const optionNames: ReadonlySet<string> = new Set([
@@ -58,7 +58,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'signal',
 ] satisfies (keyof ReadOptions)[])
 
-/** Records of a partition in order; of several partitions as they are found. */
+/** Yields each partition's records in order. Records of different partitions are interleaved. */
 export async function* readTopic(
   source: ReadSource,
   topic: string,
@@ -114,13 +114,13 @@ async function readSome(
     source.door().read({ topic, partition: cursor.partition, from: cursor.next, bytesMax, isCommitted }),
   )
   const done = found(read)
-  // What is in memory is read without waiting: others get a turn, too.
+  // Yield to the event loop, because reads from memory never wait.
   await nextTurn()
   cursor.next = done.next
   return consumed(topic, cursor.partition, done)
 }
 
-/** Waits until one of the partitions has more, for a while at most. */
+/** Waits up to `waitMs` until one of the partitions has new records. */
 async function untilMore(
   source: ReadSource,
   topic: string,
@@ -162,7 +162,7 @@ function isOffset(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
-/** What somebody is told who reads from a broker that was closed or reset meanwhile. */
+/** The error for a read whose broker was closed or reset meanwhile. */
 export function readingEnded(what: 'closed' | 'reset'): TidelogError {
   return new TidelogError('CLOSED', `The broker was ${what} while this was read.`)
 }

@@ -1,24 +1,24 @@
-/** Records as programs write and read them. */
+/** The record types of the embedded API, and their conversion to and from the broker's. */
 import { isDate } from 'node:util/types'
 import type { ReadRecords } from '../broker/gateway/gateway.ts'
 import type { NewRecord } from '../broker/gateway/new-records.ts'
 import { shown, wrongUse } from './failure.ts'
 
-/** A text is taken as UTF-8. */
+/** A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array
 
 /** A record to be appended. */
 export interface ProducerRecord {
-  /** Records with the same key keep their order. Null or left out: none. */
+  /** Records with the same key keep their order. Null or omitted for no key. */
   readonly key?: Bytes | null
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: Bytes | null
   readonly headers?: Readonly<Record<string, Bytes | null>> | readonly (readonly [key: string, value: Bytes | null])[]
-  /** Milliseconds since 1970, or a date; the time of the call when left out. */
+  /** Milliseconds since 1970, or a date. Defaults to the time of the call. */
   readonly timestampMs?: number | Date
 }
 
-/** A record as it was read. Its bytes are the reader's: nobody changes them afterwards. */
+/** A record as it was read. Its buffers belong to the caller; the broker never changes them afterwards. */
 export interface ConsumedRecord {
   readonly topic: string
   readonly partition: number
@@ -27,11 +27,11 @@ export interface ConsumedRecord {
   readonly timestampMs: number
   readonly key: Buffer | null
   readonly value: Buffer | null
-  /** In the producer's order; a name may come twice. */
+  /** In the producer's order. A name may occur more than once. */
   readonly headers: readonly (readonly [key: string, value: Buffer | null])[]
 }
 
-/** As the broker takes a record; throws `USAGE` for what is none. */
+/** Converts a record to the broker's form. Throws `USAGE` for an invalid record. */
 export function newRecord(record: ProducerRecord): NewRecord {
   if (typeof record !== 'object' || record === null || !('value' in record)) {
     throw wrongUse(`A record must be an object with a value, as in { value: 'text' }, not ${shown(record)}.`)
@@ -75,7 +75,7 @@ function newHeaders(headers: NonNullable<ProducerRecord['headers']>): NonNullabl
   })
 }
 
-/** Bytes are copied nowhere but into the log. */
+/** Wraps the caller's bytes without copying them; they are copied only into the log. */
 function bytesOf(bytes: Bytes | null, what: string): Buffer | null {
   if (bytes === null) return null
   if (typeof bytes === 'string') return Buffer.from(bytes)

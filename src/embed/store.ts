@@ -1,4 +1,4 @@
-/** The object store of stateless brokers inside a program: a temporary folder, which goes with them. */
+/** The object store of embedded stateless brokers: a temporary folder that is deleted when they close. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,14 +9,17 @@ export interface WithStore<Options> {
   readonly removeStore: () => Promise<void>
 }
 
-/** Other options, and those of a cluster's member, stay as they are. */
+/**
+ * Creates the temporary store. Options that are not stateless or already have a store, like those of a cluster's node,
+ * are returned unchanged.
+ */
 export async function withStore<Options extends CheckedOptions>(options: Options): Promise<WithStore<Options>> {
   const { settings } = options
   if (settings.isStateless !== true || settings.store !== null) return { options, removeStore: async () => {} }
   const path = await mkdtemp(join(tmpdir(), 'tidelog-store-'))
   return {
     options: { ...options, settings: { ...settings, store: { kind: 'folder', path } } },
-    // A broker that was killed may still have a put under way.
+    // Retry, because a killed broker may still have an upload in flight.
     removeStore: () => rm(path, { recursive: true, force: true, maxRetries: 10 }),
   }
 }

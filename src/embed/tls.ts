@@ -1,21 +1,27 @@
-/** TLS at the doors of a broker inside a program: with the program's own certificate, or one of an authority made for this broker alone. */
+/**
+ * TLS for the listeners of an embedded broker, with the program's own certificate or one from a certificate authority
+ * generated for this broker.
+ */
 import { createPrivateKey } from 'node:crypto'
 import { TidelogError } from '../base/errors.ts'
 import { readTls, type TlsConfig, type TlsSettings } from '../server/settings/tls-settings.ts'
 import { issue, issueAuthority } from '../server/tls/certificate.ts'
 import { shown, wrongOption } from './failure.ts'
 
-/** Texts in PEM. Without `cert` and `key` the broker makes its own, with an authority that signs for clients, too. */
+/**
+ * PEM strings. Without `cert` and `key`, the broker generates its own certificate and a certificate authority that also
+ * signs client certificates.
+ */
 export interface TlsOptions {
   readonly cert?: string
   readonly key?: string
-  /** Who signs the certificates of clients. */
+  /** The certificate authority that signs client certificates. */
   readonly ca?: string
-  /** Whether clients show a certificate: not at all when left out. */
+  /** Whether clients must present a certificate. Defaults to `'none'`. */
   readonly clientAuth?: 'none' | 'requested' | 'required'
 }
 
-/** What a client needs, as Node and Kafka's clients take it: `new Kafka({ ssl: broker.tlsFor() })`. */
+/** A client's TLS options, in the form that Node and Kafka clients accept: `new Kafka({ ssl: broker.tlsFor() })`. */
 export interface ClientTls {
   readonly ca?: string
   readonly cert?: string
@@ -24,11 +30,11 @@ export interface ClientTls {
 
 export interface EmbeddedTls {
   readonly settings: TlsSettings
-  /** Of a client with a certificate of its own where it is named. */
+  /** Returns a client's TLS options. With `user`, they include a client certificate for that user. */
   readonly clientOf: (user?: string) => ClientTls
 }
 
-/** Throws `REFUSED` where there is no TLS. */
+/** Throws `REFUSED` if TLS is not enabled. */
 export function clientTls(tls: EmbeddedTls | null, user: string | undefined): ClientTls {
   if (tls === null) throw new TidelogError('REFUSED', 'TLS is not enabled; start with tls: true.')
   return tls.clientOf(user)
@@ -69,7 +75,7 @@ export function embeddedTls(given: boolean | TlsOptions | undefined, nowMs: numb
   }
 }
 
-/** Through the names that a node has for the same. */
+/** Translates the options to the broker's `ssl.*` configs and parses those. */
 function settingsOf({ cert, key, ca, clientAuth }: TlsOptions, names?: string): TlsSettings {
   const texts: Partial<Record<TlsConfig, string | undefined>> = {
     'ssl.keystore.certificate.chain': cert,

@@ -1,10 +1,12 @@
 /**
- * Records that a program appends one by one in one go: before it awaits anything, or when several writers go on at the same moment. They go to the
- * log in one batch. A hundred writers that were answered together come back together, and a batch costs as much as a dozen records.
+ * Combines single appends that are made in the same tick into one batch, for example when a program appends without
+ * awaiting, or several writers resume together. A hundred writers that are acknowledged together also return together,
+ * and the overhead of a batch equals the cost of a dozen records.
  *
- * Nobody notices but by the time that it takes: offsets follow the order of the calls, nothing waits for a timer or the disk, and what a log may
- * refuse for one record (its size, its own time, a key that is there or missing) is never in a batch with others that it would take.
- * A batch has no more records than a segment is to have, as one ends between batches only.
+ * Batching affects only speed. Offsets follow call order, and no record waits for a timer or the disk before it is
+ * sent. A record that the log might refuse (for its size, its own timestamp, or a present or missing key) never shares
+ * a batch with records that the log would accept. A batch holds no more records than a segment may, because segments
+ * roll only between batches.
  */
 import { queueMicrotask } from '../base/fake-timers.ts'
 import { sizeOf } from '../broker/gateway/add-records.ts'
@@ -13,13 +15,13 @@ import type { Done } from '../broker/gateway/outcomes.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import { orThrow } from './failure.ts'
 
-/** What is longer gains nothing from company, and would be copied to wait for it. */
+/** A larger record is sent alone: it gains nothing from batching, and would have to be copied while it waits. */
 const waitingRecordBytesMax = 16 << 10
 const turnBytesMax = 256 << 10
-/** What a batch has besides its records, generously. */
+/** A generous estimate of a batch's size without its records. */
 const batchOverheadBytes = 100
 
-/** Appends records in one batch, before it returns; resolves with the offset of the first, or why there is none. */
+/** Appends records as one batch, starting the append before it returns. Resolves with the first offset or an error. */
 type Send = (records: readonly NewRecord[]) => Promise<Done<{ readonly baseOffset: number }>>
 type Settings = Pick<TopicSettings, 'maxMessageBytes' | 'segmentRecords'>
 
@@ -49,13 +51,13 @@ export class Turn {
     return new Promise((resolve, reject) => this.#waiting.push({ record: ownCopy(record), resolve, reject }))
   }
 
-  /** In a batch of their own, behind all that was appended before. */
+  /** Appends the records as a separate batch, after all earlier appends. */
   async appendAll(records: readonly NewRecord[]): Promise<number> {
     this.flush()
     return orThrow(await this.#send(records)).baseOffset
   }
 
-  /** Sends what waits. */
+  /** Sends the waiting records as one batch. */
   flush(): void {
     const waiting = this.#waiting
     if (waiting.length === 0) return
@@ -67,7 +69,7 @@ export class Turn {
           try {
             resolve(orThrow(done).baseOffset + i)
           } catch (error) {
-            // Each has an error of his own.
+            // Each caller gets its own error object.
             reject(error)
           }
         }
@@ -90,7 +92,7 @@ export class Turn {
 
 const isThere = (key: Buffer | null | undefined) => key !== null && key !== undefined
 
-/** The caller's bytes are his again when the call returns. */
+/** Copies the record, because the caller may reuse its buffers once the call returns. */
 function ownCopy(record: NewRecord): NewRecord {
   const { key = null, value, headers } = record
   const copied = { key: copyOf(key), value: copyOf(value) }

@@ -1,4 +1,4 @@
-/** Who may come into a broker inside a program, and what he may do there. The program itself is stopped by nothing. */
+/** The users and ACLs of an embedded broker. Calls of the embedding program itself are always authorized. */
 import { TidelogError } from '../base/errors.ts'
 import { mechanismNumbers } from '../cluster/security-state.ts'
 import type { ChangeOutcome } from '../engine/api/change-outcome.ts'
@@ -14,23 +14,25 @@ import {
 import { credentialsOf } from '../server/auth/users.ts'
 import { orThrow, shown, wrongOption, wrongUse } from './failure.ts'
 
-/** Allows a user something, or denies it: one or more of `topic`, `group`, `transactionalId` and `cluster`. */
+/**
+ * An ACL that allows or denies a user operations on one or more of `topic`, `group`, `transactionalId` and `cluster`.
+ */
 export interface Rule extends NamedResources {
-  /** `'*'` for everybody. */
+  /** `'*'` for all users. */
   readonly user: string
   readonly operations: WrittenOperation | readonly WrittenOperation[]
-  /** The names stand for all that begin with them. */
+  /** Whether the resource names are prefixes. */
   readonly isPrefix?: boolean
-  /** A deny wins over every allow. */
+  /** Makes this a deny ACL, which overrides every allow. */
   readonly isDenied?: boolean
-  /** From one address only. */
+  /** Restricts the ACL to clients from this address. */
   readonly host?: string
 }
 
 /** Passwords by name. */
 export type GivenUsers = ReadonlyMap<string, string>
 
-/** Throws `CONFIG`; passwords are not repeated. */
+/** Throws `CONFIG`. Error messages never contain a password. */
 export function checkUsers(users: Readonly<Record<string, string>> = {}): GivenUsers {
   if (typeof users !== 'object' || users === null) throw wrongOption('users must be an object of names and passwords.')
   for (const [name, password] of Object.entries(users)) {
@@ -40,12 +42,12 @@ export function checkUsers(users: Readonly<Record<string, string>> = {}): GivenU
   return new Map(Object.entries(users))
 }
 
-/** Those who are not there yet, in order: the first of all is a super user. */
+/** Creates the users that do not exist yet, in order. The very first user becomes a super user. */
 export async function settleUsers(store: SecurityStore, users: GivenUsers): Promise<void> {
   for (const [name, password] of users) if (!store.state.users.has(name)) await putUser(store, name, password)
 }
 
-/** A new one, or another password for one who is there. */
+/** Creates a user, or changes an existing user's password. */
 export async function putUser(store: SecurityStore, name: string, password: string): Promise<void> {
   for (const [what, text] of Object.entries({ name, password })) {
     if (typeof text !== 'string' || text === '') throw wrongUse(`The ${what} of a user must be a non-empty string.`)

@@ -1,4 +1,4 @@
-/** Work begun in order, of which only so much is under way at a time. The first that fails is what all of it fails with. */
+/** Starts tasks in order and limits the bytes in flight. The first failure fails the whole operation. */
 export class Window {
   readonly #bytesMax: number
   readonly #underWay: { readonly bytes: number; readonly done: Promise<void> }[] = []
@@ -8,17 +8,20 @@ export class Window {
     this.#bytesMax = bytesMax
   }
 
-  /** Begins the work when there is room; something larger than all of that is begun alone. Throws what earlier work failed with. */
+  /**
+   * Starts `work` once it fits into the window. A task larger than the window runs alone. Throws if an earlier task has
+   * failed.
+   */
   async add(bytes: number, work: () => Promise<void>): Promise<void> {
     while (this.#underWay.length > 0 && this.#bytes + bytes > this.#bytesMax) await this.#first()
     const done = work()
-    // Looked at in its turn.
+    // Prevents an unhandled rejection; `#first` awaits the result later.
     done.catch(() => {})
     this.#underWay.push({ bytes, done })
     this.#bytes += bytes
   }
 
-  /** Resolves when everything is done. */
+  /** Resolves when all tasks have finished. */
   async emptied(): Promise<void> {
     while (this.#underWay.length > 0) await this.#first()
   }

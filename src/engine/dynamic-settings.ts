@@ -1,4 +1,4 @@
-/** The engine's settings under dynamic broker configs: what can be changed at run time is looked up each time that it is read. */
+/** Wraps the engine's settings so that those with a dynamic broker config are looked up on every read. */
 import { compactionSettings } from '../config/compaction-settings.ts'
 import type { DynamicConfigs } from '../config/configs.ts'
 import { dynamicNumber } from '../config/dynamic-configs.ts'

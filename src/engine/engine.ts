@@ -1,11 +1,12 @@
 /**
- * The storage engine of a member of a cluster: its node (`node/node.ts`), which replicates and agrees, the copies on its disk, and the
- * topics as its metadata has them. Whatever changes is changed by commands; topics follow them, here as on every other node.
+ * The storage engine of one node. It combines the `Node` (`node/node.ts`), which does replication and consensus, the
+ * replicas on the local disk, and the topics in the metadata. All changes are metadata commands, and the topics follow
+ * them on every node alike.
  *
- *     identity → journal and checkpoints → copies → node → topics
+ *     identity → journal and checkpoints → replicas → node → topics
  *
- * This file has the start and the stop. Topic administration is in `topics.ts`, the open topics are in `open-topics.ts`, and what runs in the
- * background is in `services.ts`.
+ * This file handles startup and shutdown. Topic administration is in `topics.ts`, the open topics are in
+ * `open-topics.ts`, and the background services are in `services.ts`.
  */
 
 import { KeepingDisk } from '../backup/keeping-disk.ts'
@@ -100,9 +101,9 @@ export class Engine implements Storage, AsyncDisposable {
     if (event.event === 'node') this.health.nodesChanged()
   })
   readonly #services: Services
-  /** The node goes on as another boot than the one that it introduced itself as. */
+  /** Called when the node continues under a different incarnation than the one that it announced to its peers. */
   onRenamed: () => void = () => {}
-  /** The metadata has changed, or has become that of the cluster's present life. */
+  /** Called when the metadata has changed, and once it belongs to the current cluster generation. */
   onApplied: () => void = () => {}
   readonly #io: EngineIo
   readonly #settings: EngineSettings
@@ -134,13 +135,13 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #addresses: NodeAddress[] = []
   readonly #registered = Promise.withResolvers<void>()
   #node: Node | null = null
-  /** Null unless the disk is a backup of one of several nodes. */
+  /** Null unless the disk was restored from a backup of one node of a multi-node cluster. */
   #restored: RestoredNode | null = null
   #raft: RaftStore | null = null
   #disk: NodeDisk | null = null
   #others: OtherCopies | null = null
   #closing: Promise<void> | null = null
-  /** Rejects when the engine fails: a start would wait for ever then. */
+  /** Rejects when the engine fails, so that a start in progress does not wait forever. */
   readonly #failure = Promise.withResolvers<never>()
   #failed = false
 
@@ -207,7 +208,10 @@ export class Engine implements Storage, AsyncDisposable {
     this.#failure.promise.catch(() => {})
   }
 
-  /** A member of a cluster: recovers what its disk holds. Topics are there as far as it knew them; `begin` has it take part. */
+  /**
+   * Opens the engine of a cluster node and runs crash recovery. Topics reflect the locally stored metadata until
+   * `begin` lets the node take part in the cluster.
+   */
   static async join(io: EngineIo, settings: EngineSettings, hooks: EngineHooks, cluster: ClusterPart): Promise<Engine> {
     const journal = { ...settings.log.journal, statesCopies: true }
     let engine: Engine | null = null
@@ -251,7 +255,7 @@ export class Engine implements Storage, AsyncDisposable {
     }
   }
 
-  /** A node by itself: it founds its cluster, and needs nobody to go on. */
+  /** Opens the engine of a standalone broker, which founds its own cluster and needs no other node. */
   static async open(io: EngineIo, settings: EngineSettings, hooks: EngineHooks): Promise<Engine> {
     const identity = (await loadIdentity(io.disk)) ?? (await saveIdentity(io.disk, newIdentity(io.random, 1 as NodeId)))
     const engine = await Engine.#recover(io, settings, hooks, {
@@ -279,14 +283,17 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   /**
-   * Until every node of the cluster has a vote, or that takes too long: a new cluster is its founder's alone at first, and would not
-   * outlive it. Who is down is not waited for.
+   * Waits, with a timeout, until the quorum has all its voters. At first only the founder of a new cluster votes, so
+   * the cluster would not survive its loss. Nodes that are down are not waited for.
    */
   async whenAllVote(): Promise<void> {
     await whenAllVote(this.#io.clock, this)
   }
 
-  /** Until this node writes what it can, in a cluster what it leads. A relaxed topic may have to be recovered first. */
+  /**
+   * Waits until the partitions that this node should write are ready: all on a standalone broker, and in a cluster
+   * those that it leads. A topic with `tidelog.flush=relaxed` may have to be recovered first.
+   */
   async #whenServing(): Promise<void> {
     await this.#disk?.settled()
     const partitions = this.#topics.all().flatMap(topic => topic.partitions)
@@ -295,7 +302,7 @@ export class Engine implements Storage, AsyncDisposable {
     }
   }
 
-  /** Rejects where the cluster refuses this boot for good. */
+  /** Resolves once this incarnation is registered. Rejects if the cluster refuses it permanently. */
   get whenRegistered(): Promise<void> {
     return this.#registered.promise
   }
@@ -320,10 +327,12 @@ export class Engine implements Storage, AsyncDisposable {
     this.identity = await noteSegmentId(this.identity, restored, this.#store)
     if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#store)
     const { identity } = this
-    // The settings of a standalone node that others have joined name no other node.
+    // Check the stored membership too, because the settings of a standalone node that others have joined name no other
+    // node.
     const wasOneOfSeveral = this.clusterClock !== null && (restored.snapshot?.membership.length ?? 0) > 1
     const isRestored = identity.newLife === sameEra && (nodeIds().length > 0 || wasOneOfSeveral)
-    // Every backup may lack acknowledged records. If that disqualified their replicas, no relaxed segment could be recovered.
+    // A restored backup counts as a clean stop. Every backup may lack acknowledged records; if that disqualified its
+    // replicas, no segment with relaxed flushing could be recovered.
     const wasClean = identity.wasStopped || isRestored
     const boot = { identity, wasClean, isRestored, takesBack: identity.takesBack >= 0 }
     this.#disk = new NodeDisk({
@@ -380,7 +389,10 @@ export class Engine implements Storage, AsyncDisposable {
     this.#follow(null)
   }
 
-  /** Takes part from here on, reached by clients at these addresses. `whenRegistered` tells when the cluster knows this boot. */
+  /**
+   * Starts taking part in the cluster, advertising these client addresses. `whenRegistered` resolves once this
+   * incarnation is registered.
+   */
   begin(addresses: readonly NodeAddress[]): void {
     this.#addresses.push(...addresses)
     this.node.start()
@@ -388,13 +400,16 @@ export class Engine implements Storage, AsyncDisposable {
     this.recovery.watch.leaderChanged()
   }
 
-  /** Writers, coordinators and the lead go to other nodes, while clients are still answered. */
+  /**
+   * Hands partition leadership, coordinators and Raft leadership over to other nodes, while clients are still being
+   * served.
+   */
   async handOver(): Promise<void> {
     if (this.diskless?.hasVolume === true) await this.diskless.leaveVolume()
     await this.#node?.stop()
   }
 
-  // ── what is asked of it
+  // ── accessors and the Storage interface
 
   /** Null without an object store. */
   get archive(): Services['archive'] {
@@ -442,7 +457,8 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   async catchUp(): Promise<boolean> {
-    // Others may know what a leader has not applied: it waits for its own disk, and they do not.
+    // Even the Raft leader must catch up: it applies an entry only after its own disk write, so other nodes may be
+    // ahead of it.
     return this.node.isAlone || this.node.catchUp(catchUpMs)
   }
 
@@ -519,7 +535,7 @@ export class Engine implements Storage, AsyncDisposable {
     this.#others = others
   }
 
-  /** How far the metadata's Raft is, as this node knows it. */
+  /** The status of the metadata Raft, as this node knows it. */
   get raft(): RaftStatus {
     return this.node.raft
   }
@@ -532,21 +548,21 @@ export class Engine implements Storage, AsyncDisposable {
     return figuresOf(this.#store, this.#settings.log, this.compactor.counts, this.integrity.figures)
   }
 
-  /** Ends the open segment of a partition where it is, as when it has grown large; an empty one stays. */
+  /** Seals a partition's open segment now, as a roll by size would. An empty segment stays open. */
   async seal(id: TopicId, index: number): Promise<void> {
     await this.#topics.byId(id)?.partitions[index]?.seal()
   }
 
   /**
-   * Takes all idempotent producers for ones never seen: their sequences are of a later time than what is stored, where an older
-   * state of the disk was put back behind them.
+   * Forgets the state of all idempotent producers. Needed after the disk was reset to an older snapshot, when the
+   * producers' sequence numbers are ahead of the stored ones.
    */
   forgetProducers(): void {
     const { chain } = this.node
     if (chain !== null) forgetProducers(chain, null, Number.POSITIVE_INFINITY)
   }
 
-  /** Hands over what others can take, makes durable what is in flight and closes the files. */
+  /** Shuts down gracefully: hands work over to other nodes, makes writes in flight durable and closes the files. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -568,16 +584,18 @@ export class Engine implements Storage, AsyncDisposable {
     if (!this.#failed) await this.#copies.close()
     await this.#disk?.settled()
     await this.#services.retention.ended()
-    // What was acknowledged before its sync is there as well.
+    // After a clean stop, records that relaxed flushing acknowledged before their sync are on disk too. `noteStop`
+    // records that.
     const isRelaxed = this.topics().some(({ settings }) => settings.flush === 'relaxed')
-    // A start that ends before it has registered must not hide the crash before it.
+    // A run that ends before it has registered must not hide the crash of the run before it.
     const isClean = !this.#failed && (this.node.isRegistered || this.identity.wasStopped)
     if (isRelaxed && isClean) await this.#disk?.noteStop()
   }
 
   /**
-   * The next start has little of the log to go through. And programs older than archives, which cannot read how this one registers, go on from
-   * the snapshot as long as the feature level is theirs. A full disk keeps no node from stopping.
+   * Saves a metadata snapshot at shutdown, for two reasons. The next start then has little of the Raft log to replay.
+   * And releases that predate tiered storage cannot read this release's registration entry, but can start from the
+   * snapshot while the feature level is still theirs. A full disk does not prevent the shutdown.
    */
   async #leaveSnapshot(): Promise<void> {
     const { isRegistered, metadata } = this.node
@@ -594,7 +612,7 @@ export class Engine implements Storage, AsyncDisposable {
     await this.#raft.whenSaved()
   }
 
-  // ── what follows the metadata
+  // ── reacting to metadata changes
 
   #follow(changed: ReadonlySet<TopicId> | null): void {
     this.#topics.follow(changed)
@@ -662,7 +680,7 @@ export class Engine implements Storage, AsyncDisposable {
     for (const listener of this.#listeners) listener()
   }
 
-  // ── time, and the end
+  // ── refusals and failures
 
   noteRefusal(refusal: RefusedDisk): Promise<Error> {
     return noteRefusal(this.#disk, this.identity, refusal)
@@ -673,13 +691,14 @@ export class Engine implements Storage, AsyncDisposable {
     const wasThere = this.node.isRegistered
     const code = wasThere || this.node.others.length === 0 ? 'REFUSED' : 'CONFIG'
     const error = cause instanceof Error ? cause : new TidelogError(code, sentence)
-    // Whoever starts the node waits for that, and says it.
+    // Before registration, the code that starts the node is waiting for `whenRegistered` and reports the error.
     if (wasThere) this.#fail(error)
     else this.#registered.reject(error)
   }
 
   #fail(error: unknown): void {
-    // What was under way when the node was told to stop ends like this, also between the handover and the close.
+    // Work in progress fails with CLOSED during a shutdown, also between the handover and the close. That is not a
+    // failure.
     const isStopping = this.#closing !== null || this.#node?.isOver === true
     if (error instanceof TidelogError && error.code === 'CLOSED' && isStopping) return
     if (this.#failed) return
@@ -691,5 +710,8 @@ export class Engine implements Storage, AsyncDisposable {
   }
 }
 
-/** How long a node that does not know a topic waits for Raft's leader before it says so. */
+/**
+ * The timeout of `catchUp`: how long a node waits for the Raft leader, for example before it reports a topic as
+ * unknown.
+ */
 const catchUpMs = 1000

@@ -4,12 +4,15 @@ import type { Node } from '../cluster/metadata.ts'
 import type { ClusterNode } from './api/storage.ts'
 
 export class NodeList {
-  /** The metadata replaces a record when its node changes. */
+  /**
+   * The node records behind `#list`. They can be compared by identity, because the metadata replaces a record when its
+   * node changes.
+   */
   #records: ReadonlyMap<NodeId, Node> = new Map()
   #list: readonly ClusterNode[] = []
   #leaving = ''
 
-  /** Whether a node has begun or ceased to leave since the last call. */
+  /** Whether a node has started or stopped being draining or lost since the last call. */
   haveStatesChanged(records: ReadonlyMap<NodeId, Node>): boolean {
     const before = this.#leaving
     this.#leaving = ''

@@ -1,4 +1,4 @@
-/** The topics that a node has open. They follow the metadata, here as on every other node. */
+/** The topics that a node has open. They follow the metadata, on every node alike. */
 
 import type { TopicId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -19,11 +19,11 @@ import { isUploaded } from './tiering/upload-queue.ts'
 
 export interface OpenTopicsParts {
   readonly node: () => Node
-  /** Null while the disk is recovered, before there is a node. */
+  /** Returns null during crash recovery, before the `Node` exists. */
   readonly metadata: () => Metadata | null
   /** A topic's settings from its overrides. */
   readonly settingsOf: (configs: Configs) => TopicSettings
-  /** Another object when they have changed. */
+  /** The dynamic broker configs. Returns a new object when they have changed. */
   readonly dynamic: () => DynamicConfigs
   /** What all partitions of the node share. */
   readonly partitionParts: () => Omit<PartitionParts, 'settings'>
@@ -36,9 +36,9 @@ const noConfigs: Configs = new Map()
 export class OpenTopics {
   readonly #parts: OpenTopicsParts
   readonly #topics = new Map<TopicId, OpenTopic>()
-  /** A start asks for the settings of each of thousands of partitions before their topics are open. */
+  /** A cache, because startup requests the settings of thousands of partitions before their topics are open. */
   #known = { dynamic: noDynamicConfigs, defaults: noConfigs, settings: new WeakMap<Configs, TopicSettings>() }
-  /** What the open topics have their defaults from. */
+  /** The dynamic broker configs from which the open topics have their defaults. */
   #followed = noDynamicConfigs
   #sorted: readonly OpenTopic[] | null = null
 
@@ -53,25 +53,27 @@ export class OpenTopics {
       this.#known = { dynamic, defaults, settings: new WeakMap() }
     }
     const { defaults, settings: known } = this.#known
-    // A dynamic default ranks below the topic's own configs and above all else, so it can stand in for a config of the topic.
+    // A dynamic default ranks below the topic's own configs and above everything else, so it can be passed in as if it
+    // were a topic config.
     const settings =
       known.get(configs) ?? this.#parts.settingsOf(defaults.size === 0 ? configs : new Map([...defaults, ...configs]))
     known.set(configs, settings)
     return settings
   }
 
-  /** Dynamic broker configs have changed since the last `follow`. */
+  /** Whether dynamic broker configs have changed since the last `follow`. */
   get hasNewDefaults(): boolean {
     return this.#parts.dynamic() !== this.#followed
   }
 
-  /** What the logs of a topic go by; the defaults if this node has not heard of the topic yet. */
+  /** The log settings of a topic; the defaults if this node does not know the topic yet. */
   logSettings(id: TopicId): CopySettings {
     const record = this.#parts.metadata()?.topics.get(id)
     const settings = this.#topics.get(id)?.settings ?? this.settingsOf(record?.configs)
     return {
       indexIntervalBytes: settings.indexIntervalBytes,
-      // After a crash the chain trusts a replica unless the metadata says relaxed, so the log syncs until it does.
+      // After a crash the chain trusts a replica unless the metadata says `relaxed`, so the log keeps syncing until the
+      // metadata says so.
       isRelaxed: settings.flush === 'relaxed' && record?.replication.flush === 'relaxed',
       hasCommits: record !== undefined && isInternalTopic(record.name),
       fileDeleteDelayMs: settings.fileDeleteDelayMs,
@@ -92,13 +94,15 @@ export class OpenTopics {
     return [...this.#topics.values()]
   }
 
-  /** A topic that is not deleted. */
+  /** The topic's metadata record, or undefined if the topic is unknown or being deleted. */
   recordOf(id: TopicId): TopicRecord | undefined {
     const record = this.#parts.node().metadata.topics.get(id)
     return record?.isDeleting === false ? record : undefined
   }
 
-  /** Null: any topic may have changed. */
+  /**
+   * Opens, updates or closes the `changed` topics to match the metadata. Null means that any topic may have changed.
+   */
   follow(changed: ReadonlySet<TopicId> | null): void {
     const { topics } = this.#parts.node().metadata
     const { hasNewDefaults } = this
@@ -122,7 +126,7 @@ export class OpenTopics {
     const current = before?.current ?? { settings: this.#settingsOfTopic(record) }
     const isChanged = before !== undefined && (hasNewDefaults || before.configs !== record.configs)
     if (isChanged) current.settings = this.#settingsOfTopic(record)
-    // Its partitions may ask for it as soon as they are made.
+    // The settings must be current by now, because new partitions may read them as soon as they are created.
     const partitions = [...(before?.partitions ?? [])]
     for (let index = partitions.length; index < record.partitions.length; index++) {
       const parts = { ...this.#parts.partitionParts(), settings: () => current.settings }
@@ -133,7 +137,10 @@ export class OpenTopics {
     if (isChanged) for (const partition of partitions) partition.settingsChanged()
   }
 
-  /** A tiered topic rolls its segments at least as often as tiered storage asks: until then only disks have the records. */
+  /**
+   * A tiered topic rolls its segments at least as often as tiered storage requires, because until the roll its records
+   * are only on disks.
+   */
   #settingsOfTopic({ name, configs }: TopicRecord): TopicSettings {
     const settings = this.settingsOf(configs)
     const rollMs = this.#parts.partitionParts().archive?.parts.settings.rollMs ?? -1
@@ -144,7 +151,7 @@ export class OpenTopics {
 
 export interface OpenTopic extends Topic {
   readonly partitions: readonly Partition[]
-  /** What its partitions go by; changed in place, so that they see it at once. */
+  /** The settings that the partitions use. Changed in place, so that they see a change immediately. */
   readonly current: { settings: TopicSettings }
 }
 
@@ -166,7 +173,10 @@ function openTopic(
   }
 }
 
-/** Logs how much a node deletes at its start because its cluster does not know the topics: no client asked for that here. */
+/**
+ * Logs how much data a node deletes at startup because the cluster does not know the topics. No client's request to
+ * this node would explain that deletion.
+ */
 export function reportUnknown(
   partitions: readonly PartitionId[],
   copies: Pick<StoredCopies, 'logOf'>,
@@ -187,7 +197,10 @@ export function reportUnknown(
 
 const takeoverMsMax = 5000
 
-/** Stored partitions have no leader until their journal is taken over. A store that is away holds up the other topics no longer than this. */
+/**
+ * Waits for diskless partitions, which have no leader until their journal is taken over. An unreachable object store
+ * delays the other topics by at most `takeoverMsMax`.
+ */
 export async function whenTakenOver(clock: Clock, topics: OpenTopics): Promise<void> {
   const waiting = topics.all().flatMap(topic => topic.partitions.filter(one => one.isStored && !one.isReady))
   if (waiting.length > 0) await within(clock, takeoverMsMax, Promise.all(waiting.map(one => one.whenReady())))

@@ -12,9 +12,9 @@ export class ProducerIds {
     this.#storage = storage
   }
 
-  /** An id that nobody was ever given. What is left of a block at a crash is lost, which no one misses. */
+  /** Returns an id that was never given out before. A crash loses the rest of the current block, which is harmless. */
   async next(): Promise<number> {
-    // Others may have used up the block by the time this one goes on.
+    // A loop, because other callers may use up the new block before this one resumes.
     while (this.#next === this.#end) {
       this.#allocating ??= this.#allocate()
       await this.#allocating

@@ -1,4 +1,7 @@
-/** The members of the metadata quorum as one node knows them, and the wait for all nodes of a new cluster to have their places in it. */
+/**
+ * Describes the metadata quorum as one node knows it, and waits until all nodes of a new cluster have their roles in
+ * it.
+ */
 import type { NodeId } from '../base/ids.ts'
 import { isSeated } from '../cluster/control/voters.ts'
 import type { Clock } from '../io/clock.ts'
@@ -6,12 +9,13 @@ import type { Node } from '../node/node.ts'
 import { within } from './api/deadline.ts'
 import type { Quorum, QuorumMember, Storage } from './api/storage.ts'
 
-/** Nodes that have just started are let in among the voters in far less. */
+/** Nodes that have just started normally become voters much sooner. */
 const votesMsMax = 10_000
 
 /**
- * Until every node votes, or is a learner beside enough voters. A node that is down is not waited for. Neither is a stateless node that has
- * not registered: a restart from the store needs only a majority of the founders, and its metadata does not know the others.
+ * Waits until every node is a voter, or a learner in a quorum with enough voters. A node that is down is not waited
+ * for. Neither is a stateless node that has not registered: a restart from the store needs only a majority of the
+ * founders, and its metadata does not know the others.
  */
 export async function whenAllVote(
   clock: Clock,
@@ -33,7 +37,7 @@ export async function whenAllVote(
   unsubscribe()
 }
 
-/** How far the others are only their leader knows, and only while it leads. */
+/** Only the current Raft leader knows the other members' progress. On any other node it is reported as -1. */
 export function quorumOf(node: Pick<Node, 'raft' | 'heardMs' | 'metadata'>, self: NodeId, nowMs: number): Quorum {
   const { term, leader, commit, last, membership, followers } = node.raft
   const placeOf = (nodeId: NodeId) => {
@@ -59,7 +63,7 @@ export function quorumOf(node: Pick<Node, 'raft' | 'heardMs' | 'metadata'>, self
   }
 }
 
-/** Whether so many nodes are members, and none of them waits to become a voter. */
+/** Whether the quorum has `nodes` members and none of them is waiting to become a voter. */
 export function isQuorumComplete({ voters, observers }: Quorum, nodes: number): boolean {
   return voters.length + observers.filter(({ staysLearner }) => staysLearner === true).length === nodes
 }

@@ -1,6 +1,6 @@
 /**
- * What administrators say about replicas, as changes of the metadata and orders to whoever writes: where partitions are to lie, and
- * that the preferred replica leads. Copies follow by themselves (`cluster/control/controller.ts`).
+ * Turns admin requests for reassignments and preferred leader elections into metadata commands and orders to the
+ * current writer. The controller then moves the replicas in the background (`cluster/control/controller.ts`).
  */
 
 import type { NodeId, TopicId } from '../base/ids.ts'
@@ -19,25 +19,25 @@ import type { Election, Move, Storage } from './api/storage.ts'
 export interface ReplicaMovesParts {
   readonly clock: Clock
   readonly node: () => Node
-  /** Finalises the feature level first that the command needs. */
+  /** Proposes a command, after raising the feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onChange: Storage['onChange']
 }
 
-/** An order that has shown no effect is given again after this, and given up after that. */
+/** A handover order without effect is repeated after this time, until `electionMsMax` has passed. */
 const orderAgainMs = 500
 const electionMsMax = 10_000
 
 const done: ChangeOutcome = { error: 'NONE', message: null }
 const isGone: ChangeOutcome = { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 'the topic is gone' }
 
-/** All of them at once; each has the outcome of all. */
+/** Applies all moves in one command, so they all have the same outcome. */
 export async function reassign(
   { node, propose }: ReplicaMovesParts,
   topicId: TopicId,
   moves: readonly Move[],
 ): Promise<readonly ChangeOutcome[]> {
-  // Who names a partition twice means the last.
+  // If a partition is named twice, the last entry wins.
   const wanted = new Map(moves.map(({ partition, replicas }) => [partition, replicas ?? []]))
   const assignments = [...wanted].map(([partition, nodes]) => ({ partition, nodes }))
   for (;;) {
@@ -45,7 +45,7 @@ export async function reassign(
     if (topic === undefined || topic.isDeleting) return moves.map(() => isGone)
     const outcome = await propose({ do: 'assignReplicas', topicId, version: topic.version, assignments })
     if (outcome.ok) return moves.map(() => done)
-    // Somebody else changed the topic meanwhile.
+    // The topic was changed concurrently; retry with its new version.
     if (outcome.error === 'STALE') continue
     const error = outcome.error === 'INVALID' ? 'INVALID_REPLICA_ASSIGNMENT' : kafkaError(outcome)
     return moves.map(() => ({ error, message: outcome.message }))
@@ -65,7 +65,7 @@ export async function unassign({ node, propose }: ReplicaMovesParts, topicId: To
   }
 }
 
-/** The writer ends its segment, and the next one is written by `leader`. */
+/** Transfers leadership by a roll: the current writer seals its segment, and `leader` writes the next one. */
 export async function electLeader(
   parts: ReplicaMovesParts,
   topicId: TopicId,
@@ -95,7 +95,7 @@ export async function electLeader(
   return { error: 'REQUEST_TIMED_OUT', message: null }
 }
 
-/** False where the next segment cannot be written by `to`. */
+/** Orders the writer `from` to hand over. Returns false if `to` cannot write the next segment. */
 function orderHandOver(node: Node, partition: PartitionId, from: NodeId, to: NodeId): boolean {
   const next = placeNextSegment(node, partition, 'rotation', [], to)
   if (next?.writer !== to) return false

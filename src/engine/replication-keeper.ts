@@ -1,8 +1,10 @@
 /**
- * Keeps each topic's replication in the metadata at the min.insync.replicas that holds for it (`config/min-insync.ts`): for topics that an earlier
- * release made or altered, after a reassignment to another number of replicas, and when the cluster has grown. Only the controller does it,
- * so that nodes with different broker configs do not undo each other's work. It applies the brokers' unclean.leader.election.enable and
- * tidelog.flush in the same way.
+ * Keeps the `min.insync.replicas` in each topic's replication metadata at its effective value (`config/min-insync.ts`).
+ * It can differ for topics that an earlier release created or altered, after a reassignment to another number of
+ * replicas, and after the cluster has grown. The broker defaults for `unclean.leader.election.enable` and
+ * `tidelog.flush` are applied in the same way.
+ *
+ * Only the controller does this, so that nodes with different broker configs do not undo each other's changes.
  */
 import type { ReplicationConfig } from '../chain/segment.ts'
 import type { Topic } from '../cluster/metadata.ts'
@@ -22,9 +24,9 @@ export interface ReplicationKeeperParts {
   readonly fail: (error: unknown) => void
 }
 
-/** Between two looks at all topics. */
+/** The minimum interval between two scans of all topics. */
 const pauseMs = 200
-/** Proposals under way at a time. */
+/** The maximum number of proposals in flight. */
 const proposalsMax = 256
 
 const unfitPauseMs = 2000
@@ -45,7 +47,7 @@ export class ReplicationKeeper {
   start(): void {
     if (this.#looks.isStopped) return
     this.#unsubscribe ??= this.#parts.storage.onChange(() => {
-      // What a standalone node proposes is right as it is.
+      // A standalone broker's own commands already carry the right values.
       if (!this.#parts.node().isAlone) this.#lookSoon()
     })
     this.#look()
@@ -81,7 +83,10 @@ export class ReplicationKeeper {
     })
   }
 
-  /** A topic stays as it is where the brokers' default is `store` and the cluster cannot have stored topics. */
+  /**
+   * Leaves the topic unchanged if the broker default is `tidelog.flush=store` but the cluster cannot have diskless
+   * topics.
+   */
   async #propose(topic: Topic, wanted: ReplicationConfig): Promise<void> {
     const becomesStored = wanted.flush === 'store' && topic.replication.flush !== 'store'
     if (becomesStored && (await this.#parts.whyNotStored()) !== null) await sleep(this.#parts.clock, unfitPauseMs)
@@ -92,7 +97,8 @@ export class ReplicationKeeper {
     const open = this.#parts.storage.topicById(id)
     if (open === undefined) return null
     const wanted = replicationFor(open, replication.replicas, cluster)
-    // No default lets offsets or transactions be given up; and a standalone node has no other leader to elect.
+    // Internal topics ignore the default for unclean elections, so that it cannot lose offsets or transactions. A
+    // standalone broker has no other leader to elect.
     return open.internal || cluster.isStandalone
       ? wanted
       : { ...wanted, uncleanSeal: open.settings.allowsUncleanElection }

@@ -1,4 +1,4 @@
-/** Looks now and then at what time takes: old records, and idempotent producers that were not heard of for long. */
+/** Periodically applies retention and expires the state of idempotent producers that have been idle for too long. */
 
 import { forgetProducers } from '../chain/queries.ts'
 import { skewMsMax } from '../cluster/clock-agreement.ts'
@@ -43,7 +43,7 @@ export class RetentionTicks {
     })
   }
 
-  /** No partition is looked at any more, but for the one that is. */
+  /** Stops the checks after the partition that is currently being checked. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -74,7 +74,8 @@ export class RetentionTicks {
     const { clock, settings } = this.#parts
     const nowMs = deletionTimeMs(clock)
     const runsForMs = clock.monotonicMs() - this.#openedAt.monotonicMs
-    // Recovery stamps producers before the node has seen another clock. If its own was behind then, they look older than they are.
+    // Crash recovery timestamps producers before the node has compared its clock with others. If its clock was behind
+    // then, the producers appear older than they are.
     const wasBehind = clock.trust !== undefined && nowMs - runsForMs - this.#openedAt.nowMs > skewMsMax
     if (wasBehind && runsForMs < settings.producerIdExpirationMs) return Number.NEGATIVE_INFINITY
     return nowMs - settings.producerIdExpirationMs

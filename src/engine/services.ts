@@ -1,6 +1,7 @@
 /**
- * The engine's background services: tiered storage, compaction, repair, backups, retention, health and min.insync.replicas. They are made
- * before the node, started when it may serve, and stopped in two steps around the last snapshot of the metadata.
+ * The engine's background services: tiered storage, compaction, repair, backups, retention, health and
+ * `min.insync.replicas`. They are created before the `Node`, started when it may serve clients, and stopped in two
+ * steps, before and after the last metadata snapshot.
  */
 
 import { Backups } from '../backup/backups.ts'
@@ -43,7 +44,7 @@ export interface ServicesParts {
   readonly topics: OpenTopics
   readonly node: () => Node
   readonly others: () => OtherCopies | null
-  /** Raises the cluster's feature level where the command needs that. */
+  /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly saveMetadata: () => Promise<void>
   /** Records in the identity that the data directory is older than the object store. */
@@ -120,14 +121,17 @@ export class Services {
     this.#replication.start()
   }
 
-  /** Why no topic can have `tidelog.flush=store`; null where one can. */
+  /** Why no topic can have `tidelog.flush=store`; null if topics can. */
   async whyNotStored(): Promise<string | null> {
     if (this.diskless === null) return 'this broker has no object store; start it with --store'
     const outdated = outdatedNodes(this.#parts.node().metadata, diskless)
     return outdated.length > 0 ? `upgrade these nodes first: ${outdated.join(', ')}` : this.diskless.whyUnfit()
   }
 
-  /** The first step of a stop, while the node still leads: after a clean run the object store gets the newest metadata. */
+  /**
+   * The first step of a shutdown, while the node is still a leader. Unless the engine has failed, the newest metadata
+   * is uploaded to the object store.
+   */
   async stopWhileLeading(isClean: boolean): Promise<void> {
     this.retention.stop()
     this.health.stop()
@@ -137,7 +141,10 @@ export class Services {
     await Promise.all([this.archive?.close(isClean).then(() => this.diskless?.close()), this.backups.close()])
   }
 
-  /** The second step, together with the node's stop: that ends the proposals which these wait for. */
+  /**
+   * The second step of a shutdown. It runs together with the node's stop, which ends the proposals that these services
+   * wait for.
+   */
   async stopWithNode(): Promise<void> {
     await Promise.all([this.compactor.close(), this.integrity.close()])
   }

@@ -1,4 +1,4 @@
-/** What a storage engine is opened with, and the sizes of its log. */
+/** The dependencies and settings with which a storage engine is opened, and the default sizes of its log. */
 
 import type { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
@@ -27,47 +27,53 @@ export interface EngineIo {
   readonly clock: Clock
   readonly random: Random
   readonly compute: Compute
-  /** Where old records go; left out, or null, for nowhere. Whoever made it closes it. */
+  /** The object store for tiered storage; omitted or null for none. The caller that created it closes it. */
   readonly store?: ObjectStore | null
-  /** As people write it, without secrets: the metadata keeps it. */
+  /** The store's URL as the operator wrote it, without secrets, because it is saved in the metadata. */
   readonly storeUrl?: string
-  /** Nothing is done in the store before this, and the metadata do not hear of it: a start may yet refuse it. */
+  /**
+   * Resolves when the store has passed its startup test. Until then the engine neither uses the store nor records it in
+   * the metadata, because the start may still reject it.
+   */
   readonly storeTried?: Promise<void>
-  /** Of `--journal-store`. */
+  /** The volume given by `--journal-store`. */
   readonly volume?: Volume | null
 }
 
 export interface EngineSettings {
   readonly log: LogStoreSettings
-  /** How often retention and rolls by time are looked at. */
+  /** The interval between checks for retention and time-based rolls. */
   readonly retentionCheckMs: number
   readonly producerIdExpirationMs: number
-  /** What requests may hold in memory until they are answered; producers that wait for other nodes leave part of it. Left out for no bound. */
+  /**
+   * The memory limit for requests in flight. Producers that wait for other nodes may use only part of it. Unlimited if
+   * omitted.
+   */
   readonly requestBytesMax?: number
-  /** Partitions go back to their preferred leaders by themselves. Left out for yes. */
+  /** Whether leadership automatically returns to the preferred leaders. Defaults to true. */
   readonly leadersGoBack?: boolean
-  /** `tidelog.cluster.absence.ms`. Left out for the controller's own setting. */
+  /** `tidelog.cluster.absence.ms`. Defaults to the controller's own setting. */
   readonly absenceMs?: number
-  /** Left out for the defaults. */
+  /** If omitted, the defaults apply. */
   readonly compaction?: CompactionSettings
-  /** Left out for no scrubbing. */
+  /** If omitted, scrubbing is disabled. */
   readonly scrub?: ScrubSettings
-  /** Left out for the defaults. */
+  /** If omitted, the defaults apply. */
   readonly archive?: ArchiveSettings
-  /** A topic's settings out of its overrides. */
+  /** Computes a topic's settings from its config overrides. */
   readonly topicSettings: (configs: ReadonlyMap<string, string>) => TopicSettings
 }
 
 export interface EngineHooks {
-  /** What a person should hear of. */
+  /** Receives storage events that the operator should see. */
   readonly report: (event: LogEvent) => void
-  /** Told of what time takes from topics. */
+  /** Receives broker events, such as deletions by retention. */
   readonly onEvent?: (event: BrokerEvent) => void
-  /** Told of what becomes of records in the object store. */
+  /** Receives tiered storage events. */
   readonly onArchive?: (event: ArchiveEvent) => void
-  /** Told of a missing majority, and of what a recovery or a restore has lost. */
+  /** Receives warnings about a missing quorum, and about data that a recovery or a restore has lost. */
   readonly onRecovery?: (message: string) => void
-  /** Users may have been removed. */
+  /** Called when users may have been removed. */
   readonly onUsersGone?: () => void
   /** The node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
   readonly fail: (error: TidelogError | InvariantViolation) => void
@@ -75,15 +81,21 @@ export interface EngineHooks {
 
 const mib = 1 << 20
 
-/** Sizes for a broker process of its own. */
+/** The log sizes for a broker that has its own process. */
 export function nodeLogSettings(options: {
   readonly journalBytes: number
   readonly cacheBytes: number
   readonly openFilesMax: number
   readonly acceptDataLoss: boolean
-  /** Members of a cluster write large runs once, too. Left out for no. */
+  /**
+   * Whether large batches bypass the journal on cluster nodes too, so that they are written only once. Defaults to
+   * false.
+   */
   readonly clusterWritesOnce?: boolean
-  /** Only where something else keeps the process alive, as the timer of a wait does not. Left out for no waits. */
+  /**
+   * How long a commit may wait for further batches; by default it does not wait. Set it only if something else keeps
+   * the process alive, because the wait's timer does not.
+   */
   readonly commitIntervalMs?: number
 }): LogStoreSettings {
   const fileBytes = Math.min(32 * mib, Math.max(4 * mib, Math.floor(options.journalBytes / 8 / 4096) * 4096))
@@ -92,9 +104,11 @@ export function nodeLogSettings(options: {
       fileBytes,
       firstFileBytes: Math.min(4 * mib, fileBytes),
       bytesMax: options.journalBytes,
-      // Many are freed at once when a quiet partition has held them, and under load the journal soon is as long again.
+      // Spare journal files are kept because many are freed at once after an idle partition has held them, and under
+      // load the journal soon needs them again.
       sparesMax: 8,
-      // Larger ones have left the processor's caches when they are written: a fifth more CPU, and more memory in flight.
+      // Larger groups have left the CPU caches by the time they are written, which costs a fifth more CPU and more
+      // memory in flight.
       groupBytesMax: 2 * mib,
       markDelayMs: 25,
       pace: commitPaceSettings(options.commitIntervalMs ?? 0),
@@ -118,14 +132,14 @@ export function nodeLogSettings(options: {
   }
 }
 
-/** What makes a node one of several. */
+/** The configuration that makes a node part of a multi-node cluster. */
 export interface ClusterPart {
   readonly identity: NodeIdentity
   readonly network: Network<PeerMessage>
-  /** Every node that there may be. */
+  /** The ids of all nodes that may be in the cluster. */
   readonly nodeIds: () => readonly NodeId[]
   readonly rack: string
-  /** Left out for both. */
+  /** Omitted for a node that is both a broker and a storage node. */
   readonly role?: NodeRole | undefined
   readonly settings: NodeSettings
 }

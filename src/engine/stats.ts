@@ -1,4 +1,4 @@
-/** What the journal, the cache and the disk of a node are at, for people. Nothing is read for it. */
+/** Statistics about a node's journal, cache and disk, for operators. Collecting them reads nothing from disk. */
 import type { Histogram } from '../base/histogram.ts'
 import type { LogStore, LogStoreSettings } from '../log/log-store.ts'
 import type { CompactionCounts } from './compaction/compactor.ts'
@@ -7,15 +7,15 @@ import type { IntegrityFigures } from './integrity/parts.ts'
 /** Counts are since the node's start. */
 export interface EngineFigures {
   readonly journal: {
-    /** Of all its files, the spare ones too. */
+    /** The size of all journal files, including spare ones. */
     readonly bytes: number
     readonly bytesMax: number
-    /** Files that something still needs. */
+    /** The number of journal files that are still needed. */
     readonly files: number
     readonly groups: number
     readonly entries: number
     readonly writtenBytes: number
-    /** How often a group had to wait for room. */
+    /** How often a commit group had to wait for journal space. */
     readonly stalls: number
     readonly isStalled: boolean
     readonly syncMs: Histogram
@@ -31,7 +31,7 @@ export interface EngineFigures {
     /** Read from other nodes or the object store. */
     readonly remoteBytes: number
   }
-  /** What log compaction took away. */
+  /** The totals that log compaction has removed. */
   readonly compacted: CompactionCounts
   readonly integrity: IntegrityFigures
   readonly appended: { readonly records: number; readonly bytes: number }

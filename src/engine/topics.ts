@@ -24,7 +24,7 @@ export interface TopicAdminParts extends ReplicaMovesParts {
   readonly whyNotStored: () => Promise<string | null>
 }
 
-/** Of one new topic; then the client is told to try again. */
+/** Placement attempts for one new topic. After that the client gets a retriable error. */
 const placementsMax = 5
 
 export class TopicAdmin {
@@ -79,7 +79,7 @@ export class TopicAdmin {
       const about = { topicId: id, version, total, placements, nowMs, assignments }
       const outcome = await this.#parts.propose({ do: 'createPartitions', ...about })
       if (outcome.ok) return this.#parts.topics.byId(id) !== undefined ? { error: 'NONE', message: null } : topicIsGone
-      // Somebody else changed the topic meanwhile.
+      // `STALE` means that another request changed the topic meanwhile, so retry.
       if (outcome.error !== 'STALE') return { error: kafkaError(outcome), message: outcome.message }
     }
   }

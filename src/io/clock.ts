@@ -1,4 +1,4 @@
-/** Time as an argument: the machine's in production, virtual in the simulator. */
+/** The injectable clock: the machine's time in production, virtual time in the simulator. */
 export interface Clock {
   /** Wall time in ms since 1970. May jump either way; only for timestamps and retention. */
   nowMs(): number
@@ -11,14 +11,20 @@ export interface Clock {
 }
 
 /**
- * What `nowMs` is good for. `full`: this machine's clock agrees with the majority. `timeouts`: `nowMs` is the cluster's time, but
- * this machine's clock is wrong, or no majority confirms it now. `none`: it cannot be compared with a stored time.
+ * How far `nowMs` can be trusted.
+ *
+ * - `full`: this machine's clock agrees with the majority.
+ * - `timeouts`: `nowMs` is the cluster's time, but this machine's clock is wrong, or no majority confirms it now.
+ * - `none`: `nowMs` cannot be compared with a stored time.
  */
 export type ClockTrust = 'full' | 'timeouts' | 'none'
 
 export const mayDeleteByAge = (clock: Clock): boolean => (clock.trust?.() ?? 'full') === 'full'
 
-/** The time by which to judge whether data is old enough to be deleted. While the clock is in doubt, nothing is. */
+/**
+ * The time by which to judge whether data is old enough to be deleted. Returns -Infinity while the clock is not fully
+ * trusted, so that nothing expires.
+ */
 export function deletionTimeMs(clock: Clock): number {
   const nowMs = clock.nowMs()
   return mayDeleteByAge(clock) ? nowMs : Number.NEGATIVE_INFINITY
@@ -28,7 +34,7 @@ export interface Timer {
   cancel(): void
 }
 
-/** Resolves after `delayMs`; the simulator decides what that means. */
+/** Resolves after `delayMs` on the given clock, which is virtual in the simulator. */
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise(resolve => clock.setTimer(delayMs, resolve))
 }

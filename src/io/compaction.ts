@@ -1,50 +1,55 @@
 /**
- * Compaction as work off the event loop: segment files go in piece by piece, what is left of them comes out
- * (`log/compaction/round-work.ts`). Pieces are taken in the order they come; one that was given may be overwritten once it is answered.
+ * The interface to compaction work that runs off the event loop. Segment files go in piece by piece, and the surviving
+ * records come out (`log/compaction/round-work.ts`). Pieces are processed in order. The caller may reuse a piece's
+ * buffer once the call has resolved.
  */
 import type { Offset } from '../base/ids.ts'
 
-/** An object in another thread: its methods answer later, in order. */
+/** A proxy for an object in another thread. Its methods are asynchronous and resolve in call order. */
 export type Remote<T> = {
   readonly [M in keyof T]: T[M] extends (...args: infer Args) => infer Result
     ? (...args: Args) => Promise<Result>
     : never
 } & {
-  /** Gives its memory back. To be called in any case, and nothing after it. */
+  /** Frees the object's memory. Must always be called, and must be the last call. */
   readonly close: () => void
 }
 
-/** What a round goes by. */
+/** The inputs of one compaction round. */
 export interface RoundStart {
-  /** In the segments of the first pass: there are no more keys. */
+  /** The number of records in the segments of the first pass, an upper bound on the number of keys. */
   readonly records: number
-  /** Memory for keys. */
+  /** Memory limit of the key map. */
   readonly mapBytesMax: number
-  /** Eight bytes that nobody can guess. */
+  /** Eight unpredictable bytes that seed the key hash. */
   readonly secret: Uint8Array
-  /** What lies before was mapped by earlier rounds. */
+  /** The first dirty offset. Earlier rounds have mapped the keys before it. */
   readonly dirtyFrom: Offset
   readonly nowMs: number
   readonly deleteRetentionMs: number
-  /** The node's clock is in doubt: tombstones and markers stay, whatever their delete horizon. */
+  /** Set if the node's clock is not trusted. Tombstones and markers then stay, whatever their delete horizon. */
   readonly keepsExpired?: boolean
-  /** In order of their first offset. */
+  /** Aborted transactions, sorted by first offset. */
   readonly aborted: readonly AbortedTransaction[]
   /**
-   * Those of them that end at `dirtyFrom` or later. The first pass meets no marker before that: for it an earlier one would never end, and what
-   * its producer has committed since would be the newest of no key.
+   * The aborted transactions that end at `dirtyFrom` or later. The first pass sees no markers before that offset. An
+   * earlier transaction would thus seem never to end, and the records that its producer committed afterwards would be
+   * left out of the key map.
    */
   readonly abortedInDirty: readonly AbortedTransaction[]
   readonly producers: readonly LastOfProducer[]
-  /** The newest sealed segment, where the round covers it: its markers and its last batch stay. */
+  /** The newest sealed segment, if the round covers it. Its markers and its last batch are kept. */
   readonly newest?: { readonly base: Offset; readonly end: Offset } | null
 }
 
-/** Of a producer that the partition knows: its newest batch stays, if only as a header. */
+/**
+ * The last batch of a producer in the partition's producer state. Compaction keeps that batch, if only as an empty
+ * header.
+ */
 export interface LastOfProducer {
   readonly producerId: number
   readonly epoch: number
-  /** Behind its newest batch of records; null where it has sent none in this epoch. */
+  /** The end offset of the producer's last data batch. Null if it has sent none in this epoch. */
   readonly end: Offset | null
 }
 
@@ -53,7 +58,10 @@ export interface AbortedTransaction {
   readonly firstOffset: Offset
 }
 
-/** A stretch of a sealed segment's file. Position 0 begins the file, and the piece that reaches `bytes` must complete it. */
+/**
+ * A byte range of a sealed segment's file. A piece at position 0 starts the file, and the piece that reaches
+ * `file.bytes` must complete it.
+ */
 export interface FilePiece {
   readonly file: SealedFile
   readonly position: number
@@ -81,33 +89,43 @@ export interface Gone {
   readonly bytes: number
 }
 
-/** All that there is to a new segment besides the bytes that were handed out before. */
+/** The end of a new segment: everything that `clean` has not already returned. */
 export interface NewSegmentEnd {
   readonly rest: Uint8Array
-  /** The seal file. */
+  /** The contents of the seal file. */
   readonly seal: Uint8Array
   readonly bytes: number
   readonly maxTimestamp: number
   readonly checksum: number
-  /** Null where all is as it was. */
+  /** What compaction removed. Null if the segment is unchanged. */
   readonly gone: Gone | null
 }
 
-/** A round over one partition. Its methods throw `CORRUPT` where a file does not hold what it should. */
+/**
+ * One compaction round over one partition. Its methods throw `CORRUPT` if a file does not have the expected contents.
+ */
 export interface RoundWork<Inherited> {
-  /** The first pass notes the newest offset of each key. The first record for which there was no room, else null. */
+  /**
+   * First pass: records the newest offset of each key. Returns the offset of the first record that did not fit in the
+   * key map, or null.
+   */
   noteKeys(piece: FilePiece): Offset | null
-  /** The second pass begins. From `mappedEnd` on nothing is known. */
+  /** Starts the second pass. The key map covers only offsets below `mappedEnd`. */
   startCleaning(mappedEnd: Offset): void
   startSegment(segment: NewSegmentStart): void
-  /** What the new segment's file goes on with, if anything. Its memory is used again for the next stretch but one. */
+  /**
+   * Returns the next bytes of the new segment's file, possibly none. The returned buffer is reused for the output after
+   * next.
+   */
   clean(piece: FilePiece): Uint8Array
-  /** `inherited`: what the seal has from those of the old segments. */
+  /** `inherited` is the state that the new seal file takes over from the seal files of the old segments. */
   endSegment(inherited: Inherited): NewSegmentEnd
 }
 
 /** Reads a segment's file, and checks every batch. */
 export interface FileSum {
-  /** Of all pieces up to this one: their length, and the checksum that seals and chains have. */
+  /**
+   * Returns the total length of the pieces so far, and their checksum as seal files and the segment chain record it.
+   */
   add(piece: FilePiece): { readonly bytes: number; readonly checksum: number }
 }

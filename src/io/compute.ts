@@ -8,7 +8,7 @@ import type { FileSum, Remote, RoundStart, RoundWork } from './compaction.ts'
 import type { ScanJob, Scanned, ScanRefused } from './record-scan.ts'
 
 export interface Compute {
-  /** A sentence for each thread that has died and does not run again yet. Left out where there are no threads. */
+  /** One message for each worker thread that has died and not yet restarted. Absent if there are no threads. */
   readonly failures?: readonly string[]
   /**
    * Decompresses the records of a batch; rejects with `CORRUPT`, with `TOO_LARGE` past `bytesMax`, and with `REFUSED` where the
@@ -16,40 +16,46 @@ export interface Compute {
    */
   decompress(codec: Codec, bytes: Rope, bytesMax: number): Promise<Buffer>
   /**
-   * The timestamps in a batch's compressed records; null where they do not decode. Rejects as `decompress` does; what is
-   * unfolded for it never leaves the worker.
+   * Returns the lowest and highest timestamp in a batch's compressed records, or null if the records do not decode.
+   * Rejects like `decompress`. The decompressed bytes never leave the worker.
    */
   timesOf(codec: Codec, bytes: Rope, stated: StatedRecords, bytesMax: number): Promise<RecordTimes | null>
-  /** Compresses the records of a batch, so that every client reads them; `level` null where the codec has one only. */
+  /**
+   * Compresses the records of a batch in a form that every client can read. `level` is null if the codec has only one
+   * level.
+   */
   compress(codec: Codec, level: number | null, bytes: Rope): Promise<Buffer>
-  /** A round of compaction, which leaves the processors to everybody else. `Inherited` is the log's to know. */
+  /** Starts a compaction round, which runs at low CPU priority. The type `Inherited` is defined by `log/`. */
   compaction<Inherited>(start: RoundStart): Remote<RoundWork<Inherited>>
-  /** Checks a segment's file, in the same way. */
+  /** Verifies a segment file, at the same low priority. */
   fileSum(): Remote<FileSum>
   /** Selects records for the HTTP API, in a thread of its own. Left out where nothing serves that API. */
   scanRecords?(job: ScanJob): Promise<Scanned | ScanRefused>
-  /** Memory that its threads see, and that begins at a page. Null, or left out, where there is none such. */
+  /**
+   * Allocates page-aligned memory that the worker threads share. Returns null, or is absent, if no such memory is
+   * available.
+   */
   sharedPages?(bytes: number): Buffer | null
 }
 
-/** What a batch may unfold to, unless its topic takes messages that are larger still. */
+/** The maximum decompressed size of a batch, unless its topic allows even larger messages. */
 export const unfoldedBytesMax = 64 << 20
 
-/** Whether records will not come out here however often it is tried: they are what is wrong, or the codec is missing. */
+/** Whether a decompression error is permanent: the records are corrupt or too large, or the codec is not installed. */
 export function neverUnfolds(error: unknown): error is TidelogError {
   return error instanceof TidelogError && ['CORRUPT', 'TOO_LARGE', 'REFUSED'].includes(error.code)
 }
 
-/** What a batch's header states of its records. */
+/** What a batch's header declares about its records. */
 export interface StatedRecords {
   readonly recordCount: number
   readonly baseTimestamp: number
 }
 
 export interface RecordTimes {
-  /** Of the records that have one; Infinity when none has. */
+  /** The lowest timestamp among the records that have one; Infinity if none has. */
   readonly min: number
-  /** -1 when no record has one, as Kafka has it; also when all lie before 1970. */
+  /** The highest timestamp. As in Kafka, -1 if no record has one; also -1 if all are before 1970. */
   readonly max: number
 }
 

@@ -1,9 +1,10 @@
 /**
- * What the log asks of a file system, and no more. Paths are relative to the data directory, with `/` between parts.
- * Every method may reject with a system error (`ENOSPC`, `EIO`, `EMFILE`, `ENOENT` …) that carries its `code`.
+ * The minimal file system interface that the log needs. Paths are relative to the data directory, with `/` between
+ * parts. Every method may reject with a system error (`ENOSPC`, `EIO`, `EMFILE`, `ENOENT` …) that carries its `code`.
  *
- * What survives a power loss: file contents and sizes as of the last resolved `sync` of that file; names as of the last
- * resolved `syncDirectory` of their folder. A resolved `write` alone survives the process, not the machine.
+ * What survives a power loss: file contents and sizes as of the last resolved `sync` of that file, and names as of the
+ * last resolved `syncDirectory` of their folder. A resolved `write` without a sync survives a process crash, but not a
+ * machine crash.
  */
 export interface Disk {
   open(path: string, mode: OpenMode): Promise<DiskFile>
@@ -17,18 +18,24 @@ export interface Disk {
   /** Removes an empty folder; succeeds when it is not there or not empty. */
   removeDirectory(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
-  /** Whether somebody still reads the file as it is. Such a file is not used again; to remove it is all right. */
+  /**
+   * Whether a reader still depends on the file's current contents. Such a file must not be reused, but it may be
+   * removed.
+   */
   isKept?(path: string): boolean
   /** The journal's folder is in a directory of its own, usually on another file system. */
   readonly hasJournalApart?: boolean
-  /** Where the data directory is, and what room its file system has; for health and reports. With `path`: of the one that holds it. */
+  /**
+   * The path of the data directory and the capacity of its file system, for health checks and reports. With `path`,
+   * describes the file system that holds that path.
+   */
   space(path?: string): Promise<DiskSpace>
 }
 
 export interface DiskSpace {
   readonly path: string
   readonly totalBytes: number
-  /** For this process. */
+  /** Bytes available to this process. */
   readonly freeBytes: number
 }
 
@@ -39,15 +46,15 @@ export interface DiskFile {
   /** Reads up to `target.length` bytes; resolves to the count, short only at the end of the file. */
   read(target: Buffer, position: number): Promise<number>
   /**
-   * As `read`, for who goes through a long file and will not be back soon: past the page cache where the system can, which takes a target and a
-   * position that begin at a page, and a length of whole pages. Left out where there is no such cache.
+   * Like `read`, for a sequential pass over a long file that will not be read again soon. Bypasses the page cache if
+   * the system can, which requires a page-aligned target, position and length. Absent if there is no page cache.
    */
   scan?(target: Buffer, position: number): Promise<number>
   /** Writes all chunks in order from `position`; short writes are finished by the implementation. */
   write(chunks: readonly Buffer[], position: number): Promise<void>
   /**
-   * The same, and the chunks are on stable storage when this resolves; in one call to the system where that can be had. It says nothing
-   * of what was written before. After a rejection the file must not be trusted again.
+   * Like `write`, but the chunks are on stable storage when this resolves. Uses one system call if possible. It
+   * guarantees nothing about earlier writes. After a rejection the file must not be trusted again.
    */
   writeSynced(chunks: readonly Buffer[], position: number): Promise<void>
   /** Contents and size are on stable storage when this resolves. After a rejection the file must not be trusted again. */
@@ -55,19 +62,26 @@ export interface DiskFile {
   truncate(size: number): Promise<void>
   size(): Promise<number>
   close(): Promise<void>
-  /** For whoever hands on bytes that he need not see. Null, or left out, where there is no way to it, and while too many are lent. */
+  /**
+   * Returns a handle for sending file bytes to a socket without reading them (sendfile). Returns null, or is absent, if
+   * that is unsupported. Also returns null while too many handles are out.
+   */
   lend?(): Promise<LentFile | null>
 }
 
-/** Stays open and whole until it is given back, also when the file is closed or removed meanwhile. */
+/** A file handle whose contents stay readable until `giveBack`, even if the file is closed or removed meanwhile. */
 export interface LentFile {
   /**
-   * Sends `head` and then `length` bytes from `position` to a socket, as far as that takes them now. Resolves to how many of both it has taken,
-   * and never rejects: who goes on by himself finds out why there were no more. `socket` is asked for its descriptor before each step; null
-   * once it is closed.
+   * Sends `head` and then `length` bytes from `position` to a socket, as far as the socket accepts them now. Resolves
+   * to the total number of bytes sent, and never rejects: a caller that continues with ordinary reads and writes meets
+   * the error there. `socket` is called before each step, and returns the descriptor, or null once the socket is
+   * closed.
    */
   send(socket: () => number | null, head: Buffer, position: number, length: number): Promise<number>
   read(target: Buffer, position: number): Promise<number>
-  /** Not before what was asked of it has ended. A second time it does nothing. */
+  /**
+   * Releases the handle. Must not be called before pending `send` and `read` calls have ended. A second call does
+   * nothing.
+   */
   giveBack(): void
 }

@@ -1,42 +1,50 @@
 /**
- * Other nodes as an interface: sockets in production, the simulator's network in tests. Who speaks is established by the
- * connection and told with each message; whether anything arrives is not.
+ * The interface to other nodes: sockets in production, the simulator's network in tests. The connection establishes the
+ * sender's identity, which is passed along with each message. Delivery is not guaranteed.
  */
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
 
-/** What must not wait behind record batches (Raft, leases, fences) has a connection of its own. */
+/** Messages that must not queue behind record batches (Raft, leases, fences) use the separate `control` connection. */
 export type Channel = 'control' | 'data'
 
 export interface Network<Message> {
   /**
-   * Hands over a message. It is lost without a word where there is no connection, or where so much waits for the peer that the
-   * channel's bound is reached: senders ask again. What does arrive over one connection arrives in order.
+   * Queues a message. It is dropped silently if there is no connection, or if the channel's queue for that peer is
+   * full, so senders must retry. Messages that arrive over one connection arrive in order.
    */
   send(to: NodeId, channel: Channel, message: Message): void
 }
 
-/** Requests to the broker of another node, as its clients send them: a frame without its length, and the answer likewise. */
+/**
+ * Requests to the broker of another node, in the form in which clients send them. Requests and responses are frames
+ * without the length prefix.
+ */
 export interface Calls {
   /**
-   * Empty for a request that wants no answer. Rejects with `TIMED_OUT` when none came in time, or the connection broke; then nobody
-   * knows whether the request was carried out. With `OVERLOADED` it was not sent: nobody is there, or too much waits already.
+   * Resolves with the response, which is empty if the request expects none. Rejects with `TIMED_OUT` if no response
+   * came in time or the connection broke; the request may then have been executed or not. Rejects with `OVERLOADED` if
+   * it was not sent, because the peer is not connected or its queue is full.
    */
   call(to: NodeId, frame: Rope, timeoutMs: number): Promise<Rope>
 }
 
 /**
- * By their numbers in the handshake. `empty`: the node has no data directory. `fenced`: the same, and it leaves the restart to others.
- * `restoring`: it is restarting the cluster from the object store. `leaderless` and `led`: it runs without or with a controller.
+ * The phases of a stateless node. The handshake encodes a phase as its index in this list.
+ *
+ * - `empty`: the node has no data directory.
+ * - `fenced`: like `empty`, and the node leaves the cluster's restart to other nodes.
+ * - `restoring`: the node is restarting the cluster from the object store.
+ * - `leaderless` and `led`: the node runs without or with a controller.
  */
 export const statelessPhases = ['empty', 'fenced', 'restoring', 'leaderless', 'led'] as const
 
-/** What a stateless node tells the others. Only nodes of the same era connect. */
+/** The status that a stateless node reports to other nodes. Only nodes of the same era connect. */
 export interface StatelessFacts {
-  /** Of its directory; without one, the newest that it has seen in the store. */
+  /** The era of the node's data directory. Without one, the newest era that the node has seen in the store. */
   readonly era: number
   readonly phase: (typeof statelessPhases)[number]
-  /** It has been without a controller for longer than any election takes. */
+  /** True if the node has been without a controller for longer than any election takes. */
   readonly isOverdue: boolean
 }
 
@@ -46,7 +54,7 @@ export interface Neighbor {
   readonly clusterId: TopicId | null
   /** Null for an ordinary node. */
   readonly stateless: StatelessFacts | null
-  /** Disks that its cluster has given up. */
+  /** Disks that the neighbor's cluster has declared lost. */
   readonly lostDisks: readonly DiskId[]
 }
 
@@ -55,9 +63,9 @@ export interface Neighbors {
   /** The nodes of `--peers`; empty for a node that was started with `--join`. */
   readonly founders: readonly NodeId[]
   describe(facts: StatelessFacts): void
-  /** Asks all nodes that it knows of; also has those that have just asked this one. */
+  /** Queries all known nodes. The result also includes nodes that have recently queried this one. */
   survey(): Promise<readonly Neighbor[]>
-  /** Only those that have just asked. It costs nothing. */
+  /** Returns only the nodes that have recently queried this one. Sends no requests. */
   heard(): readonly Neighbor[]
 }
 

@@ -1,8 +1,10 @@
 /**
- * Where objects are kept: bytes under a key, written whole and never changed. S3, a plain folder, or the simulator's.
+ * The object store interface: bytes under a key, written whole and never changed. Implemented by S3, a local directory
+ * and the simulator.
  *
- * A call fails when the store stays silent, and tries once: the caller must know whether something may have happened. It rejects with a
- * `TidelogError` whose code begins with `STORE_`, and says in its message what the store said, without credentials.
+ * A call times out if the store does not respond. It makes a single attempt, because the caller must know whether it
+ * may have taken effect. It rejects with a `TidelogError` whose code begins with `STORE_` and whose message quotes the
+ * store, without credentials.
  */
 import type { PooledBuffer } from '../base/buffer-pool.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -11,8 +13,8 @@ import type { Rope } from '../base/rope.ts'
 export type StoreErrorCode = 'STORE_BUSY' | 'STORE_UNKNOWN' | 'STORE_MISSING' | 'STORE_DENIED' | 'STORE_UNFIT'
 
 /**
- * `last`: the end of the object, or all of one that is shorter. `pieces`: the lengths in which the bytes are wanted, each in memory of its
- * own; a store that cannot do that gives them as they come.
+ * `last` requests that many bytes from the end of the object, or all of a shorter object. `pieces` asks for the bytes
+ * in separate buffers of these lengths; a store that cannot do that returns them in any chunks.
  */
 export type ObjectRange =
   | { readonly from: number; readonly length: number; readonly pieces?: readonly number[] }
@@ -20,9 +22,12 @@ export type ObjectRange =
 
 export interface ObjectBytes {
   readonly bytes: Rope
-  /** Of the whole object. */
+  /** The size of the whole object. */
   readonly size: number
-  /** Where the bytes came in the pieces that were asked for, theirs: held for whoever asked, who may give it back. */
+  /**
+   * The pooled buffers behind `bytes`, if the store returned the requested `pieces`. The caller owns them and may
+   * release them.
+   */
   readonly memory?: readonly PooledBuffer[]
 }
 
@@ -36,15 +41,15 @@ export interface ObjectEntry {
 /** Where a list begins: after a key, or at the continuation token of the page before. */
 export type ListStart = string | { readonly token: string }
 
-/** One response to a list. Only `isAll` ends a list, so read it through `pagesOf`. */
+/** One page of a listing. Only `isAll` marks the end of a listing, so read it through `pagesOf`. */
 export interface ObjectPage {
-  /** In order of their keys. There may be few or none, although more follow. */
+  /** Sorted by key. A page may have few or no entries although more follow. */
   readonly entries: readonly ObjectEntry[]
-  /** Whether nothing follows. */
+  /** True on the last page. */
   readonly isAll: boolean
   /** Where the next page begins. Without it, that is after the last entry. */
   readonly next?: ListStart
-  /** When it answered, by its own clock. */
+  /** The time of the response, by the store's clock. */
   readonly storeTimeMs: number
 }
 
@@ -65,25 +70,29 @@ export const keepsVersionsText =
 export interface ObjectStore {
   readonly traits?: StoreTraits | undefined
   /**
-   * `onlyNew`: where the key is taken, nothing changes, and the answer is `exists`. A store may lack that: see `store check`.
-   * `signal`: nobody wants the answer any more. A store that can stop sending rejects with `CLOSED`; the put may be done all the same.
+   * With `onlyNew`, an existing key is left unchanged and the result is `exists`. Some stores do not support that: see
+   * `store check`. `signal` aborts the put. A store that can stop sending then rejects with `CLOSED`, but the object
+   * may still have been stored.
    */
   put(key: string, body: Rope, crc32c: number, onlyNew: boolean, signal?: AbortSignal): Promise<'stored' | 'exists'>
   get(key: string, range: ObjectRange): Promise<ObjectBytes>
   /** Keys that begin with `folder` and come after `start`, 1000 at most. */
   list(folder: string, start: ListStart): Promise<ObjectPage>
-  /** 1000 keys at most; what is not there counts as removed. Resolves to those that were not. */
+  /** Deletes at most 1000 keys. A missing key counts as deleted. Resolves to the keys that were not deleted. */
   remove(keys: readonly string[]): Promise<readonly string[]>
   /**
-   * Makes the place where there is none yet; left out where that is not the program's to do. Only for whoever has nothing there: a place that
-   * is away for a time is not to be made anew.
+   * Creates the store's location if it does not exist yet. Absent if tidelog is not meant to create it. Call it only if
+   * the cluster has no data there, because a location that is temporarily unavailable must not be recreated.
    */
   found?(): Promise<void>
-  /** Ends its connections. */
+  /** Closes the connections to the store. */
   close(): Promise<void>
 }
 
-/** What the store said, or did not say; anything else is no matter of the store's. */
+/**
+ * Whether the error is a failure response or a timeout of the object store. Other errors have nothing to do with the
+ * store.
+ */
 export function isStoreError(error: unknown): error is TidelogError {
   return error instanceof TidelogError && error.code.startsWith('STORE_')
 }
@@ -92,10 +101,13 @@ export function isDenied(error: unknown): error is TidelogError {
   return error instanceof TidelogError && error.code === 'STORE_DENIED'
 }
 
-/** S3 sends an empty page for a stretch of delete markers. This many in a row are taken for a list without an end. */
+/**
+ * S3 returns an empty page for a range of delete markers. After this many in a row, the listing is assumed never to
+ * end.
+ */
 const emptyPagesMax = 10_000
 
-/** All that a folder has after the key `after`, a page for each request. */
+/** Lists all objects of a folder after the key `after`. Yields one page per request. */
 export async function* pagesOf(
   store: Pick<ObjectStore, 'list'>,
   folder: string,

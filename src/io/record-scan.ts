@@ -14,7 +14,7 @@ export interface ScanJob {
   /** The state of each transactional batch, by its base offset. */
   readonly transactions: ReadonlyMap<number, TransactionState>
   readonly output: ScanOutput
-  /** The scan ends with the record that reaches one of these bounds. */
+  /** The scan stops after the record that reaches `recordsMax` or `bytesMax`. */
   readonly recordsMax: number
   readonly bytesMax: number
 }
@@ -44,16 +44,16 @@ export const exportFormats = ['jsonl', 'csv', 'csv-semicolon'] as const
 export type ExportFormat = (typeof exportFormats)[number]
 
 export type ScanOutput =
-  /** `fieldBytesMax` cuts the value; keys and headers get a share of it. */
+  /** `fieldBytesMax` truncates the value. Keys and headers are truncated to a fraction of it. */
   | { readonly as: 'previews'; readonly fieldBytesMax: number }
-  /** The bytes of that field alone. */
+  /** Outputs only the raw bytes of that field. */
   | { readonly as: 'key' | 'value' }
   | { readonly as: ExportFormat; readonly topic: string; readonly partition: number }
 
 export interface Scanned {
   /** In the order of the scan. Empty for an export. */
   readonly entries: readonly (RecordPreview | UnreadableBatch)[]
-  /** Of outputs other than previews. */
+  /** The output, for all formats other than previews. */
   readonly bytes: Uint8Array
   /** The next scan begins here: its `from`, or its `to` if it goes backward. */
   readonly reached: number
@@ -63,7 +63,7 @@ export interface Scanned {
   readonly count: number
 }
 
-/** The search cannot be done; the text says why. */
+/** The result of a search that cannot be run. `refusal` gives the reason. */
 export interface ScanRefused {
   readonly refusal: string
 }
@@ -84,13 +84,19 @@ export interface RecordPreview {
   readonly match: SearchMatch | null
 }
 
-/** `text` if the bytes are UTF-8. `bytes` is their whole length, also where `cut` says that only the beginning is here. */
+/**
+ * Has `text` if the bytes are UTF-8, and `base64` otherwise. `bytes` is the full length, even if `cut` says that the
+ * preview is truncated.
+ */
 export type BytesPreview = ({ readonly text: string } | { readonly base64: string }) & {
   readonly bytes: number
   readonly cut: boolean
 }
 
-/** The first match in a record, with some text around it. All three texts are empty where its place is not known. */
+/**
+ * The first match in a record, with some text around it. All three texts are empty if the position of the match is
+ * unknown.
+ */
 export interface SearchMatch {
   readonly field: SearchField
   readonly before: string
@@ -98,7 +104,10 @@ export interface SearchMatch {
   readonly after: string
 }
 
-/** Brokers store compressed batches without looking inside, so a producer can store one that nothing reads. */
+/**
+ * A batch that cannot be decoded. Brokers store compressed batches without decompressing them, so a producer can store
+ * an unreadable one.
+ */
 export interface UnreadableBatch {
   readonly offset: number
   /** Exclusive. */

@@ -1,10 +1,10 @@
 /** Work that grows with the metadata is cut into steps, so that clients, heartbeats and leases are served in between. */
 import { type Clock, sleep } from './clock.ts'
 
-/** Yields where the event loop may take a turn. */
+/** A generator that yields wherever the event loop may run other work. */
 export type Steps<T> = Generator<void, T, void>
 
-/** Work of a single step is done before this returns. */
+/** Runs the steps, and yields to the event loop between them. Work with only one step completes synchronously. */
 export async function inTurns<T>(clock: Clock, steps: Steps<T>): Promise<T> {
   for (;;) {
     const step = steps.next()
@@ -13,14 +13,17 @@ export async function inTurns<T>(clock: Clock, steps: Steps<T>): Promise<T> {
   }
 }
 
-/** A few milliseconds of work. A count, and no time, so that a simulation takes the same steps on every machine. */
+/**
+ * Items per step, a few milliseconds of work. It is a count rather than a time, so that a simulation takes the same
+ * steps on every machine.
+ */
 const itemsMax = 2_000
 
-/** Counts items, such as segments and partitions. */
+/** Counts processed items, such as segments and partitions, to decide when a step ends. */
 export class StepMeter {
   #items = 0
 
-  /** Whether the step is full with these items; the next one then begins. */
+  /** Adds `items` to the current step. Returns true if that fills the step, and then starts the next one. */
   isFullWith(items: number): boolean {
     this.#items += items
     if (this.#items < itemsMax) return false

@@ -1,16 +1,19 @@
-/** The folder of `--journal-store`: a mount point at which any volume may be, or none. */
+/** The directory of `--journal-store`: a mount point at which any volume, or none, may be mounted. */
 import type { ObjectStore } from './object-store.ts'
 
 export interface MountedVolume {
   /** 32 hexadecimal digits. */
   readonly id: string
-  /** A put resolves when the object is synced. Every request fails while this very volume is not there. */
+  /** A put resolves when the object is synced. Every request fails while this particular volume is not mounted. */
   readonly store: ObjectStore
 }
 
 export interface Volume {
-  /** For messages. */
+  /** For log and error messages. */
   readonly path: string
-  /** What is there now. A folder without an id gets `newId`, or else yields null. Rejects as a store does. */
+  /**
+   * Opens the volume that is mounted now. A directory without an id gets `newId`; if `newId` is null, the result is
+   * null. Rejects with the errors of an object store.
+   */
   open(newId: string | null): Promise<MountedVolume | null>
 }

@@ -1,28 +1,38 @@
 /**
- * Background writing leaves the disk to the journal, whose syncs producers wait for. A drive that is told to sync first stores
- * everything that it was given, whoever wrote it; so much is written in pieces, each synced by itself, with a rest after each.
+ * Throttles background writes so that they do not delay the journal's syncs, which producers wait for. On a sync, a
+ * drive first persists all pending writes, whatever their origin. Large background writes are therefore split into
+ * pieces, each synced separately and followed by a pause.
  */
 import { type Clock, sleep } from '../io/clock.ts'
 import type { LogStore } from './log-store.ts'
 
-/** Stored within a millisecond: a sync of the journal that meets a piece waits for it, and four times as long for 1 MiB. */
+/**
+ * A drive persists a piece of this size within a millisecond. A journal sync that coincides with a piece waits that
+ * long, and would wait four times as long for 1 MiB.
+ */
 export const pieceBytes = 256 << 10
-/** Rest for each millisecond of work: what is left of the disk for others is the larger part. */
+/** Milliseconds of pause per millisecond of work, so that foreground work gets most of the disk's time. */
 export const restPerWork = 3
-/** For reading and thinking, which leave a drive nothing to store before the next sync: half of the time is the producers'. */
+/**
+ * The pause ratio for reads and CPU work, which leave the drive nothing to persist before the next sync. Producers get
+ * half of the time.
+ */
 export const restPerLightWork = 1
-/** A disk that stood still once is not waited for again. */
+/** Caps the pause, so that one disk stall does not also cause a long pause. */
 const restMsMax = 50
-/** Nor is a processor that others had: a thread's work on a piece takes about a millisecond. */
+/**
+ * Caps the pause after CPU work, for a thread that was descheduled. Its work on a piece normally takes about a
+ * millisecond.
+ */
 const threadRestMsMax = 5
 
-/** More than that would soon fill memory, were it written at ease. */
+/** Above this ingest rate, throttled flushing would soon fill memory. */
 const floodBytesPerMs = 32 * 1024
-/** From here on the processor's time for many short writes counts more than the delay that a long one causes. */
+/** Above this ingest rate, the CPU cost of many short writes outweighs the latency that one long write causes. */
 const steadyBytesPerMs = 8 * 1024
 const lookMs = 100
 
-/** Whether much is coming in, of a count of bytes that only grows. */
+/** Measures the ingest rate from a byte counter that only grows. */
 export class Inflow {
   readonly #clock: Clock
   readonly #bytesSoFar: () => number
@@ -39,7 +49,7 @@ export class Inflow {
     return this.#rate() > floodBytesPerMs
   }
 
-  /** A flood is steady, too. */
+  /** Also true whenever `isFlood` is. */
   get isSteady(): boolean {
     return this.#rate() > steadyBytesPerMs
   }
@@ -70,7 +80,10 @@ export class BackgroundPace {
     return this.#isHurried
   }
 
-  /** Rests for as long as the work since `beganMs` has earned, or since the last rest if that ended later. `perWork`: for each millisecond of it. */
+  /**
+   * Pauses for `perWork` milliseconds per millisecond of work done since `beganMs`, or since the last pause if that
+   * ended later.
+   */
   async rest(beganMs: number, perWork = restPerWork): Promise<void> {
     const workMs = this.#clock.monotonicMs() - Math.max(beganMs, this.#restedAtMs)
     const restMs = Math.min(workMs * perWork, restMsMax)
@@ -86,7 +99,7 @@ export class BackgroundPace {
     this.#restedAtMs = this.#clock.monotonicMs()
   }
 
-  /** Somebody waits for the work: no more rests, until it may `relax`. */
+  /** Ends the current pause and skips further pauses until `relax`, because a caller is waiting for the work. */
   hurry(): void {
     this.#isHurried = true
     this.#wake?.()
@@ -97,19 +110,20 @@ export class BackgroundPace {
   }
 }
 
-/** For so long after somebody wrote to the journal, others are thought to wait for the disk. */
+/** For this long after a journal write, producers are assumed to be waiting for the disk. */
 const busyMs = 100
 
 /**
- * What compaction, backups and copies for other nodes read and write, a piece at a time: one after the other, whoever it is, with a rest behind each while
- * somebody produces. So together they take no more of the disk than one of them would, and each gets its turn.
+ * Serializes the disk I/O of compaction, backups and replica copying for other nodes. They run one piece at a time, in
+ * order of arrival, with a pause after each piece while clients are producing. Together they use no more of the disk
+ * than one of them would, and none is starved.
  */
 export class BackgroundTurns {
   readonly #clock: Clock
   readonly #journalGroups: () => number
   #groupsSeen = 0
   #busyToMs = Number.NEGATIVE_INFINITY
-  /** When the last who came has had his turn and its rest. */
+  /** Resolves when the last queued piece of work and its pause have ended. */
   #last: Promise<void> = Promise.resolve()
 
   /** `journalGroups`: a count that grows with each write to the journal. */
@@ -126,7 +140,10 @@ export class BackgroundTurns {
     return nowMs < this.#busyToMs
   }
 
-  /** Whoever takes it does not wait for the rest, but the next one does. `perWork`: for each millisecond of work. */
+  /**
+   * Runs `work` after all earlier work. The pause that follows delays the next caller, not this one. `perWork` is the
+   * pause per millisecond of work.
+   */
   async take<T>(work: () => Promise<T>, perWork = restPerWork): Promise<T> {
     const before = this.#last
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -141,8 +158,9 @@ export class BackgroundTurns {
   }
 
   /**
-   * A thread's work on a piece, and its rest. While somebody produces, the processors are left to him as the disk is: with few of them each
-   * record would wait for one that the thread, or the collector behind it, has at that moment.
+   * Runs a worker thread's work on one piece, and then pauses while clients are producing. This leaves the CPUs to
+   * producers, like the disk: with few cores, each record would otherwise wait for a core that the thread or its
+   * garbage collector occupies.
    */
   async think<T>(work: () => Promise<T>): Promise<T> {
     const beganMs = this.#clock.monotonicMs()
@@ -162,7 +180,7 @@ export class BackgroundTurns {
 
 const turns = new WeakMap<LogStore, BackgroundTurns>()
 
-/** Those of a log's disk. */
+/** Returns the one `BackgroundTurns` of this log store's disk. */
 export function turnsOf(store: LogStore): BackgroundTurns {
   const known = turns.get(store) ?? new BackgroundTurns(store.io.clock, () => store.journal.stats.groups)
   turns.set(store, known)

@@ -8,7 +8,7 @@ import { endOf, type Found, readBatchAt, walkFile } from './read.ts'
 import type { SegmentCopy } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
 
-/** `base` is the batch's offset, which a header in memory does not have yet. */
+/** `base` is the batch's base offset, which is not yet set in the header of a batch in memory. */
 export type BatchFilter = (header: BatchHeader, base: Offset) => boolean
 
 export interface FoundBatchBytes {
@@ -16,10 +16,13 @@ export interface FoundBatchBytes {
   readonly bytes: Rope | null
 }
 
-/** Batches that a look-up by time notes before it reads them. */
+/** How many matching batches a lookup collects from the headers before it reads them. */
 const lookupBatchesMax = 16
 
-/** Batches of one copy whose headers state a highest timestamp of at least `timestampMs`, and that are `wanted`. */
+/**
+ * Yields the batches of one replica whose header has a maximum timestamp of at least `timestampMs` and that pass
+ * `isWanted`.
+ */
 export function batchesSince(
   log: PartitionLog,
   copy: SegmentCopy,
@@ -30,7 +33,7 @@ export function batchesSince(
   return walk(log, copy, from, (header, base) => header.maxTimestamp >= timestampMs && isWanted(header, base))
 }
 
-/** Batches of one copy from the one that holds `offset` on. */
+/** Yields the batches of one replica, starting with the one that contains `offset`. */
 export function batchesFrom(log: PartitionLog, copy: SegmentCopy, offset: Offset): AsyncGenerator<FoundBatchBytes> {
   return walk(
     log,
@@ -40,7 +43,7 @@ export function batchesFrom(log: PartitionLog, copy: SegmentCopy, offset: Offset
   )
 }
 
-/** In order, each read and checked; without bytes where they do not match their checksum. */
+/** Yields batches in order, each read and verified. `bytes` is null for a batch that fails its checksum. */
 async function* walk(
   log: PartitionLog,
   copy: SegmentCopy,
@@ -50,14 +53,15 @@ async function* walk(
   copy.beginRead()
   try {
     let { position, offset: from } = await start()
-    // While one is looked at, others are flushed and leave the memory: where to go on is asked anew each time.
+    // While the caller handles one batch, others may be flushed and evicted from memory. So each iteration decides
+    // again where to continue.
     for (;;) {
       if (from < copy.cachedFrom && position < copy.progress.flushedBytes) {
         const found: Found[] = []
         const start = position
         const range = { from: position, fromOffset: from, to: copy.progress.flushedBytes, isChecked: true }
         await walkFile(copy, log.store.descriptors, range, one => {
-          // It went straight to the file, and is not acknowledged yet.
+          // This batch bypassed the journal: it is in the file, but not acknowledged yet.
           if (endOf(one.header) > copy.durableEnd) return false
           position = (one.position + one.header.bytes) as Position
           from = endOf(one.header)
@@ -68,7 +72,7 @@ async function* walk(
           const bytes = await readBatchAt(copy, log.store.descriptors, one)
           yield { header: one.header, bytes }
         }
-        // Where headers make no sense the walk ends early; what lies behind is reached through memory, if at all.
+        // An invalid header ends the file walk early. Later batches can then be reached only in memory, if at all.
         if (position === start) from = copy.cachedFrom
         continue
       }

@@ -1,7 +1,7 @@
 /**
- * The newest batches of one segment replica, in memory, and how far each has come on its way to the segment file:
+ * The newest batches of one segment replica, in memory, ordered by their progress toward the segment file:
  *
- *     flushed (the cache may evict them) │ held (in the file, may still be truncated) │ lacking (only in the journal, or on their way there)
+ *     flushed (the cache may evict them) │ held (in the file, may still be truncated) │ lacking (only in the journal, or being written to it)
  */
 import type { Offset, Position } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -14,17 +14,17 @@ import type { CachedBytes, Evictable } from './log-cache.ts'
 
 import type { SegmentCopy } from './segment-copy.ts'
 
-/** Told when a batch is written, and when it is synced. */
+/** Is notified when a batch is written to the journal, and when it is synced. */
 export interface BatchOwner {
-  /** Batches are acknowledged before their sync. */
+  /** True if batches are acknowledged before they are synced. */
   readonly isRelaxed: boolean
-  /** Batches are what consumer groups promise. */
+  /** True if the batches hold the offset commits of consumer groups. */
   readonly hasCommits: boolean
   batchWritten(batch: CachedBatch): void
   batchDurable(batch: CachedBatch): void
 }
 
-/** A batch in memory. It is its own journal entry. */
+/** A batch in the log cache. The same object serves as its journal entry. */
 export class CachedBatch implements JournalEntry, Evictable {
   readonly kind = entryKinds.batch
   readonly owner: BatchOwner
@@ -36,9 +36,9 @@ export class CachedBatch implements JournalEntry, Evictable {
   readonly cached: CachedBytes
   /** The journal file that must be kept until the segment file has the batch. */
   file: JournalFile | null = null
-  /** The number of the chain core's write that it is; 0 for none. */
+  /** The chain core's write number for this batch; 0 if it has none. */
   write = 0
-  /** It was given up before it was durable. */
+  /** True if the batch was discarded before it became durable. */
   isCut = false
   mayWait = false
   readonly isCommit: boolean
@@ -71,7 +71,7 @@ export class CachedBatch implements JournalEntry, Evictable {
     file.pins++
   }
 
-  /** The journal is no longer needed for this batch. */
+  /** Releases the journal file, which this batch no longer needs. */
   unpin(): void {
     if (this.file !== null) this.file.pins--
     this.file = null
@@ -91,12 +91,12 @@ export class CachedBatch implements JournalEntry, Evictable {
 }
 
 export class BatchesInMemory {
-  /** Nothing is left where evicted ones were: their memory would stay with them. */
+  /** Slots of evicted batches are set to undefined, because a reference would keep their memory alive. */
   #batches: (CachedBatch | undefined)[] = []
   #batchesFrom = 0
-  /** How many of the batches in memory are in the file. */
+  /** How many of the batches in memory are flushed to the segment file. */
   #flushedCount = 0
-  /** So many of those behind them are there, too, synced, and may yet be cut off. */
+  /** How many batches after the flushed ones are also in the file and synced, but may still be truncated. */
   #heldCount = 0
 
   get oldest(): CachedBatch | undefined {
@@ -119,7 +119,10 @@ export class BatchesInMemory {
     this.#batches.push(batch)
   }
 
-  /** Batches in memory from the one that holds `offset` (or the first after it) on. Only valid from the oldest one on. */
+  /**
+   * Yields the batches in memory, starting with the one that contains `offset`, or the first one after it. Valid only
+   * for offsets from the oldest batch in memory on.
+   */
   *from(offset: Offset): IterableIterator<CachedBatch> {
     let low = this.#batchesFrom
     let high = this.#batches.length
@@ -131,19 +134,22 @@ export class BatchesInMemory {
     for (let i = low; i < this.#batches.length; i++) yield this.#batches[i] as CachedBatch
   }
 
-  /** Batches in memory that the file lacks, durable or not. */
+  /** Yields the batches in memory that are not flushed yet, durable or not. */
   *unflushed(): IterableIterator<CachedBatch> {
     for (let i = this.#batchesFrom + this.#flushedCount; i < this.#batches.length; i++) {
       yield this.#batches[i] as CachedBatch
     }
   }
 
-  /** Of `run`, which begins with the first unflushed batch, what is yet to be written. */
+  /**
+   * Returns the batches of `run` that still have to be written to the file. `run` must begin with the first unflushed
+   * batch.
+   */
   lackingOf(run: readonly CachedBatch[]): readonly CachedBatch[] {
     return this.#heldCount === 0 ? run : run.slice(this.#heldCount)
   }
 
-  /** The file has everything below `end`, synced, and the journal is to say so. */
+  /** Marks all batches below `end` as held: the file has them, synced, and a journal entry is to record that. */
   noteHeld(end: Offset): void {
     let at = this.#firstLacking
     for (; at < this.#batches.length; at++) {
@@ -154,7 +160,10 @@ export class BatchesInMemory {
     this.#heldCount = at - this.#batchesFrom - this.#flushedCount
   }
 
-  /** Batches below `end` that the file lacks, oldest first; at least one if there is any, then up to `bytesMax`. */
+  /**
+   * Returns unflushed batches below `end`, oldest first: at least one if there is any, and otherwise up to `bytesMax`
+   * in total.
+   */
   nextRun(bytesMax: number, end: Offset): CachedBatch[] {
     const run: CachedBatch[] = []
     let bytes = 0
@@ -167,7 +176,7 @@ export class BatchesInMemory {
     return run
   }
 
-  /** The oldest `count` unflushed batches are in the file for good. */
+  /** Marks the oldest `count` unflushed batches as flushed. They can no longer be truncated. */
   noteFlushed(count: number): void {
     this.#flushedCount += count
     this.#heldCount = Math.max(0, this.#heldCount - count)
@@ -197,7 +206,7 @@ export class BatchesInMemory {
     return this.#batches.slice(this.#firstLacking).filter(batch => batch?.file != null) as CachedBatch[]
   }
 
-  /** The cache lets the oldest batch go. */
+  /** Called when the log cache evicts the oldest batch. */
   evicted(batch: CachedBatch): void {
     invariant(
       this.#batches[this.#batchesFrom] === batch && this.#flushedCount > 0,
@@ -211,7 +220,7 @@ export class BatchesInMemory {
     }
   }
 
-  /** Batches in memory that were never flushed, of a copy that is given up. Afterwards it has none of those. */
+  /** Removes and returns all unflushed batches, when the replica is dropped. */
   dropUnflushed(): CachedBatch[] {
     this.#heldCount = 0
     return this.#batches.splice(this.#batchesFrom + this.#flushedCount) as CachedBatch[]

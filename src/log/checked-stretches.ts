@@ -1,24 +1,26 @@
 /**
- * What was read from segment files and matched its checksums, so that it may go to clients from there without being looked at again. Kept are
- * borders between batches: all that lies between those of a stretch was checked. What goes out begins and ends at them.
+ * Remembers which ranges of segment files were read and passed their checksums, so that they can be sent to clients
+ * straight from the file without another check. It stores batch boundaries (borders): everything between the borders of
+ * one stretch was verified. Each range that is sent begins and ends at a border.
  *
- * Bounds: of one copy `bordersMax`, enough for the longest segment; past that all of it is forgotten. Of all together `allBordersMax` and `copiesMax`; past
- * that the copy goes that was used least recently. What was forgotten is read and checked as if nobody had.
+ * Limits: a replica may have `bordersMax` borders, enough for the longest segment; beyond that, all its stretches are
+ * forgotten. Beyond `allBordersMax` borders or `copiesMax` replicas in total, the least recently used replica is
+ * forgotten. Forgotten ranges are read and verified again.
  */
 
 import type { Offset, Position } from '../base/ids.ts'
 import type { Border } from './read.ts'
 import type { SegmentCopy } from './segment-copy.ts'
 
-/** Those of a read are 64 KiB apart, and each takes 16 bytes. */
+/** The borders of one read are 64 KiB apart, and each takes 16 bytes. */
 export const bordersMax = 1 << 16
 export const allBordersMax = 1 << 20
 export const copiesMax = 4096
-/** Less is read as fast as it is sent. */
+/** For a smaller range, an ordinary read is as fast as sending from the file. */
 const bytesMinDefault = 16 * 1024
 
 export class CheckedStretches {
-  /** In order of use, the longest unused first. */
+  /** Least recently used first. */
   readonly #ofCopies = new Map<SegmentCopy, Known>()
   #count = 0
   readonly #bytesMin: number
@@ -27,7 +29,7 @@ export class CheckedStretches {
     this.#bytesMin = bytesMin
   }
 
-  /** All from the first to the last of `borders` was read, and is as it was written. */
+  /** Records that everything from the first to the last of `borders` was read and verified. */
   note(copy: SegmentCopy, borders: readonly Border[]): void {
     if (borders.length === 0 || copy.isDropped || copy.holes.length > 0) return
     const known = this.#ofCopies.get(copy) ?? { stretches: [], count: 0 }
@@ -43,7 +45,9 @@ export class CheckedStretches {
   }
 
   /**
-   * From the batch that begins with `from` as far as `bytesMax` and `limit` allow; null where that is not known, too little, or much less than there is.
+   * Returns the verified range that starts with the batch at offset `from` and extends as far as `bytesMax` and `limit`
+   * allow. Returns null if no such range is known, if it is too small, or if it is less than half of what an ordinary
+   * read would return.
    */
   find(
     copy: SegmentCopy,
@@ -59,7 +63,8 @@ export class CheckedStretches {
     if (offsets[place] !== from) return null
     this.#use(copy, known)
     const start = positions[place] as number
-    // A client may read it when this process has ended, and the next one cut off what no checkpoint knows.
+    // Send only bytes that a checkpoint covers. A client may still read the sent pages after this process has ended,
+    // and the next start truncates the file to its checkpoint.
     const end = Math.min(start + bytesMax, copy.isFlushed ? copy.progress.flushedBytes : copy.vouchedBytes)
     const fits = (i: number) => (positions[i] as number) <= end && (offsets[i] as number) <= limit
     const to = stretch.border(Math.max(countWhere(offsets.length, fits) - 1, place))
@@ -81,13 +86,13 @@ export class CheckedStretches {
 }
 
 interface Known {
-  /** In order, and none touches the next. */
+  /** Sorted by position; no two touch or overlap. */
   readonly stretches: Stretch[]
-  /** Of borders in all of them. */
+  /** The number of borders in all stretches. */
   count: number
 }
 
-/** At least one border; they rise. */
+/** A verified range of a file, as one or more borders in ascending order. */
 class Stretch {
   readonly offsets: number[] = []
   readonly positions: number[] = []
@@ -104,7 +109,7 @@ class Stretch {
     return this.positions.at(-1) as number
   }
 
-  /** To its place; most come behind all others. */
+  /** Inserts a border in sorted order. Most borders are appended at the end. */
   add(offset: number, position: number): void {
     const { offsets, positions } = this
     const place = positions.length === 0 || position > this.end ? positions.length : this.#placeOf(position)
@@ -118,7 +123,9 @@ class Stretch {
   }
 }
 
-/** Makes one stretch of `borders` and all that they touch. How many borders there are more. */
+/**
+ * Merges `borders` and all stretches that they touch into one stretch. Returns by how much the number of borders grew.
+ */
 function join(stretches: Stretch[], borders: readonly Border[]): number {
   const first = borders[0] as Border
   const last = borders.at(-1) as Border
@@ -134,7 +141,10 @@ function join(stretches: Stretch[], borders: readonly Border[]): number {
   return one.offsets.length - before
 }
 
-/** For how many of `length` places from the first on something holds that then holds for no other. */
+/**
+ * Binary search: counts the leading indexes below `length` for which `holds` is true. `holds` must be false for all
+ * later indexes.
+ */
 function countWhere(length: number, holds: (place: number) => boolean): number {
   let low = 0
   let high = length

@@ -1,4 +1,7 @@
-/** Turns the progress of segment files into checkpoints (`checkpoint.ts`): an entry of the journal, or rows of the checkpoint table. */
+/**
+ * Builds checkpoints (`checkpoint.ts`) from the flush progress of segment files: journal entries, and rows of the
+ * checkpoint table.
+ */
 import { emptyRope, type Rope, ropeOf } from '../base/rope.ts'
 import { encodeRecord } from '../wire/on-disk.ts'
 import {
@@ -30,7 +33,10 @@ export class CheckpointNote implements JournalEntry {
 
   readonly durable: () => void
 
-  /** `producers`: those of the last run, or all that there are. `aborted`: those of the last run. */
+  /**
+   * `producers` are the producers of the batches just flushed, or with `allProducers` the complete state. `aborted` are
+   * the transactions whose abort marker was just flushed.
+   */
   constructor(
     copy: SegmentCopy,
     producers: readonly ProducerState[],
@@ -53,8 +59,8 @@ export class CheckpointNote implements JournalEntry {
   }
 
   /**
-   * Made when the entry is written, not when it is queued: it must vouch for every group before its own. Its length does not
-   * depend on that.
+   * Encoded when the entry is written rather than when it is queued, because its `durableEnd` must cover every journal
+   * group before its own. The body's length does not depend on that value.
    */
   get body(): Rope {
     const { durableEnd } = this.#copy
@@ -69,7 +75,7 @@ export class CheckpointNote implements JournalEntry {
   written(): void {}
 }
 
-/** A partition's part of a checkpoint table. */
+/** The rows that one partition contributes to a checkpoint table. */
 export function checkpointRows(log: PartitionLog): CheckpointRow[] {
   const rows: CheckpointRow[] = []
   for (const copy of log.unflushed()) {
@@ -91,8 +97,9 @@ export function checkpointRows(log: PartitionLog): CheckpointRow[] {
 }
 
 /**
- * Of the copies that have no seal file. One whose batches are still on their way into the journal is not complete: without power it would
- * be told so by the table, and lack them; or have what was cut off, where it is the cut that is on its way.
+ * The checkpoint table's rows for the replicas that have no seal file. A replica is not recorded as sealed while some
+ * of its batches, or a truncation, are not yet durable in the journal. Otherwise, after a power loss, the table would
+ * call it complete although it lacks those batches or still has the truncated ones.
  */
 export function copyRows(log: PartitionLog): CheckpointCopy[] {
   const rows: CheckpointCopy[] = []

@@ -1,6 +1,7 @@
 /**
- * How far the segment files have come (docs/formats/checkpoint.md). After each flush a checkpoint entry rides in the journal;
- * before journal files are freed, all that such entries said is saved as one table, `checkpoint.<n>`.
+ * Checkpoints record how much of each segment file is durable (docs/formats/checkpoint.md). After each flush, a
+ * checkpoint entry is written to the journal. Before journal files are freed, the contents of those entries are saved
+ * as one table, `checkpoint.<n>`.
  */
 import type { Offset, Position, SegmentId } from '../base/ids.ts'
 import type { Disk } from '../io/disk.ts'
@@ -13,7 +14,7 @@ import type { AbortedRange } from './transactions.ts'
 import { loadWhole, saveWhole } from './whole-file.ts'
 
 export const holeTable = struct({ from: int64, to: int64 })
-/** `lastOffset` is that of the marker. */
+/** An aborted transaction. `lastOffset` is the offset of its abort marker. */
 export const abortedTable = struct({
   producerId: int64,
   firstOffset: int64,
@@ -22,8 +23,8 @@ export const abortedTable = struct({
 })
 
 /**
- * Every batch's header states the highest timestamp as its records have it (`engine/partition/record-validation.ts` says how nearly). Release
- * 0.1.0 took it as it came, and does not know this field.
+ * True if every batch header states the real maximum timestamp of its records (`engine/partition/record-validation.ts`
+ * explains how exactly). Release 0.1.0 stored the headers unchecked, and does not know this field.
  */
 export const timesSettled = tagged(0, 0, bool, false)
 
@@ -31,7 +32,7 @@ const progress = {
   segmentId: int64,
   /** Below this offset everything is in the segment file, synced. */
   flushedEnd: int64,
-  /** The file's length at that offset. What lies behind it is not trusted. */
+  /** The file's length at `flushedEnd`. Later bytes are not trusted. */
   flushedBytes: int64,
   /** CRC-32C over the first 21 bytes of each batch in order. */
   checksum: uint32,
@@ -39,7 +40,10 @@ const progress = {
   /** Base offset of the first batch with that timestamp. */
   maxTimestampBase: int64,
   records: int64,
-  /** Everything below was durable when this was written, in the file or in the journal: where the log must reach at least. */
+  /**
+   * All lower offsets were durable, in the file or in the journal, when this was written. The recovered log must reach
+   * at least this far.
+   */
   durableEnd: int64,
   /** The tail may have been lost to corruption; appends are refused. */
   suspect: bool,
@@ -48,14 +52,15 @@ const progress = {
 }
 
 /**
- * How far the file is synced behind `flushedEnd`, and its length there: what may yet be cut off. -1 where that is nothing. Programs of before do
- * not know these fields: a stop in order leaves them nothing there (`PartitionLog.giveHeld`).
+ * `heldEnd` and `heldBytes` give the offset and file length up to which the file is synced beyond `flushedEnd`. That
+ * part may still be truncated. Both are -1 if there is no such part. Older releases do not know these fields, so a
+ * graceful shutdown leaves no held batches (`PartitionLog.giveHeld`).
  */
 const nothingHeld = { heldEnd: -1, heldBytes: -1 } as const
 
 /**
- * A checkpoint entry's body: progress, and the producers whose batches were in the run that was flushed; or, before segments
- * are deleted, all producers as of the flushed end.
+ * The body of a checkpoint entry: the flush progress, and the producers of the batches just flushed. Before segments
+ * are deleted, an entry lists all producers as of `flushedEnd` instead.
  */
 export const checkpointEntry = message({
   name: 'CheckpointEntry',
@@ -66,20 +71,20 @@ export const checkpointEntry = message({
     producers: array(producerTable),
     allProducers: bool,
     timesSettled,
-    /** Transactions whose abort marker was in the run. */
+    /** Transactions whose abort marker is among the batches just flushed. */
     aborted: tagged(1, 0, array(abortedTable), []),
     heldEnd: tagged(2, 0, int64, nothingHeld.heldEnd),
     heldBytes: tagged(3, 0, int64, nothingHeld.heldBytes),
   },
 })
 
-/** One copy without a seal file in the table, with all its producers and a thinned index. */
+/** The table's row for one replica without a seal file, with all its producers and a thinned index. */
 const tableRow = struct({
   ...progress,
   producers: array(producerTable),
   points: array(struct({ offset: int64, position: int64, maxTimestampBefore: int64 })),
   timesSettled,
-  /** `producers` are all that there are; else nobody said them here. */
+  /** True if `producers` is complete. False if this replica never received the producer state. */
   knowsProducers: tagged(1, 0, bool, true),
   /** Transactions whose abort marker is in the file. */
   aborted: tagged(2, 0, array(abortedTable), []),
@@ -97,9 +102,12 @@ export const checkpointTable = message({
     /** Groups up to this number were synced when the table was written. */
     durableThrough: int64,
     segments: array(tableRow),
-    /** What a member of a cluster has promised about them. */
+    /** On a cluster node, the epochs, fences and seals of its replicas that have no seal file. */
     copies: tagged(0, 0, array(copyRow), []),
-    /** Which of the node's lives wrote it: an identity that knows fewer is of another time. 0 where that is not said. */
+    /**
+     * The incarnation of the node that wrote the table; 0 if not recorded. An identity file with a lower incarnation is
+     * from another point in time.
+     */
     boot: tagged(1, 0, int64, 0),
   },
 })
@@ -115,7 +123,7 @@ export interface CheckpointTable {
   readonly boot: number
 }
 
-/** What recovery knows of one copy's file. */
+/** The flush progress of one replica's segment file, which checkpoints record for recovery. */
 export interface Progress {
   readonly segmentId: SegmentId
   readonly flushedEnd: Offset
@@ -134,10 +142,10 @@ export interface Hole {
   readonly to: Offset
 }
 
-/** What a file holds, synced, of what may yet be cut off. */
+/** The end of the batches that a segment file holds, synced, but that may still be truncated. */
 export interface Held {
   readonly end: Offset
-  /** The file's length there; after a cut it may be longer. */
+  /** The file position of `end`. After a truncation, the file itself may be longer. */
   readonly bytes: Position
 }
 
@@ -147,7 +155,10 @@ export function heldRow({ held, progress }: { readonly held: Held; readonly prog
   return held.end > progress.flushedEnd ? { heldEnd: held.end, heldBytes: held.bytes } : nothingHeld
 }
 
-/** `known`: what was said before. Only a cut takes it back. */
+/**
+ * Returns the higher of the row's held end and `known`, the value from earlier checkpoints. Only a truncation lowers
+ * it.
+ */
 export function toHeld({ heldEnd, heldBytes }: HeldRow, known: Held | null): Held | null {
   if (heldEnd <= (known?.end ?? -1)) return known
   return { end: heldEnd as Offset, bytes: heldBytes as Position }
@@ -165,19 +176,19 @@ export const toAborted = (rows: CheckpointRow['aborted']): AbortedRange[] =>
     firstOffset: firstOffset as Offset,
     lastOffset: lastOffset as Offset,
   }))
-/** Where the log was stable behind a marker is not asked of these: whoever wants it has the open transactions. */
+/** `lastStableOffset` is stored as -1 and never read: code that needs it derives it from the open transactions. */
 export const fromAborted = (ranges: readonly AbortedRange[]): CheckpointRow['aborted'] =>
   ranges.map(range => ({ ...range, lastStableOffset: -1 }))
 
 const prefix = 'checkpoint.'
 
-/** The newest table, with its number. An older one may lie beside it after a crash; it is removed with the next save. */
+/** Loads the newest table and its number. A crash may leave an older table beside it, which the next save removes. */
 export async function loadCheckpointTable(disk: Disk): Promise<{ number: number; table: CheckpointTable | null }> {
   const number = Math.max(0, ...(await tableNumbers(disk)))
   return { number, table: number === 0 ? null : await loadWhole(disk, `${prefix}${number}`, checkpointTable) }
 }
 
-/** Saves a table; once it is durable, removes its predecessors and what crashes left of them. */
+/** Saves a table. Once it is durable, removes older tables and their leftover temporary files. */
 export async function saveCheckpointTable(
   disk: Disk,
   number: number,

@@ -1,22 +1,24 @@
 /**
- * Decides whether the journal waits before it writes a group, so that more batches share the write, the sync and all that follows them:
- * responses, fetches and acknowledgements between nodes (docs/internals/decisions/0070-a-busy-journal-commits-at-intervals.md).
+ * Decides whether the journal waits before it writes a group, so that more batches share the write, the sync and the
+ * work that follows: responses, fetches and acknowledgements between nodes
+ * (docs/internals/decisions/0070-a-busy-journal-commits-at-intervals.md).
  *
- * Bound: a group begins at most `intervalMs` after the one before began.
+ * Bound: a group begins at most `intervalMs` after the previous one began.
  *
- * Waiting is free for producers that send at their own rate, and slows those that wait for each response. So the journal tries it, and compares
- * the batches of each period with those of the last period without waiting. Periods are numbered by the time of day: the nodes of a cluster then
- * stop waiting together, and no node's comparison is hidden by the waits of the others.
+ * Waiting costs nothing for producers that send at their own rate, but slows those that wait for each response. So the
+ * journal tries waiting, and compares the batch count of each period with that of the last period without waiting.
+ * Periods are numbered by wall-clock time. All nodes of a cluster thus stop waiting together, and the waits of other
+ * nodes do not distort a node's comparison.
  */
 import type { Clock } from '../io/clock.ts'
 
 export interface CommitPaceSettings {
   readonly intervalMs: number
   readonly periodMs: number
-  /** A period with fewer records, or fewer groups, has too little to save. */
+  /** In a period with fewer records or fewer groups than these, waiting would save too little. */
   readonly recordsMin: number
   readonly groupsMin: number
-  /** So many waiting bytes are worth a write of their own. */
+  /** Once this many bytes are queued, the group is written without further waiting. */
   readonly bytesMax: number
 }
 
@@ -24,16 +26,22 @@ export interface CommitPaceSettings {
 export function commitPaceSettings(intervalMs: number): CommitPaceSettings | undefined {
   if (intervalMs === 0) return undefined
   const periodMs = 100
-  // Also somewhat fewer groups than the interval allows: the node still saves messages and ticks.
+  // Wait even at half the group rate that the interval allows, because the node still saves messages and ticks.
   const groupsMin = periodMs / intervalMs / 2
   return { intervalMs, periodMs, recordsMin: 150, groupsMin, bytesMax: 512 << 10 }
 }
 
-/** One period in so many has no waits. */
+/** One period in this many has no waits, and serves as the baseline for the comparison. */
 const periodsPerComparison = 20
-/** After so many waits in a row with no batch in their second half, all producers are waiting for their responses. */
+/**
+ * After this many waits in a row with no new batch in their second half, assume that all producers are waiting for
+ * their responses.
+ */
 const vainWaitsMax = 10
-/** Periods without waits after an attempt that slowed producers; they double with each such attempt in a row. */
+/**
+ * How many periods pass without waits after an attempt that slowed producers. The number doubles with each such attempt
+ * in a row.
+ */
 const pausePeriodsMin = 2
 const pausePeriodsMax = 256
 
@@ -41,12 +49,18 @@ export class CommitPace {
   readonly #clock: Clock
   readonly #settings: CommitPaceSettings
   #period = 0
-  /** Counts of this period. An overlap is a batch that came while other batches were being written: a lone producer has none. */
+  /**
+   * Counters for the current period. An overlap is a batch that arrived while other batches were being written; a
+   * single producer causes none.
+   */
   #batches = 0
   #records = 0
   #groups = 0
   #overlaps = 0
-  /** Null while the journal does not wait. Else the batches of the period before it began to, and those of the periods since. */
+  /**
+   * The current attempt at waiting, or null while the journal does not wait. `before` is the batch count of the period
+   * before the attempt, and `batches` the total of the periods since.
+   */
   #attempt: { readonly before: number; batches: number; periods: number } | null = null
   #vainWaits = 0
   #pausePeriods = pausePeriodsMin
@@ -54,7 +68,7 @@ export class CommitPace {
   #isWritingBatches = false
   #beganMs = Number.NEGATIVE_INFINITY
   #arrivedMs = Number.NEGATIVE_INFINITY
-  /** Of what was queued since the last group began. */
+  /** Bytes queued since the last group began. */
   #bytes = 0
   #isUrgent = false
 
@@ -67,7 +81,7 @@ export class CommitPace {
     return this.#attempt !== null
   }
 
-  /** What is queued must not wait any longer. */
+  /** Whether the queued entries must be written now. */
   get isDue(): boolean {
     return this.#isUrgent || this.#bytes >= this.#settings.bytesMax
   }
@@ -86,7 +100,7 @@ export class CommitPace {
     this.#isUrgent = true
   }
 
-  /** How long the next group waits; 0 for not at all. */
+  /** How long the next group should wait; 0 to write it at once. */
   waitMs(): number {
     const period = Math.floor(this.#clock.nowMs() / this.#settings.periodMs)
     if (period !== this.#period) this.#beginPeriod(period)
@@ -96,14 +110,17 @@ export class CommitPace {
     return Math.max(Math.round(leftMs), 0)
   }
 
-  /** A wait has run its whole time. */
+  /** Called when a wait has lasted its full time. */
   noteWaited(): void {
     const wasVain = this.#arrivedMs < this.#beganMs + this.#settings.intervalMs / 2
     this.#vainWaits = wasVain ? this.#vainWaits + 1 : 0
     if (this.#vainWaits >= vainWaitsMax) this.#pause()
   }
 
-  /** `isAll`: the group has taken all that was queued. Otherwise the rest follows at once. */
+  /**
+   * Called when a group begins. `isAll` is true if the group took all queued entries; otherwise the next group follows
+   * at once.
+   */
   noteBegun(isAll: boolean): void {
     this.#isWritingBatches = this.#bytes > 0
     if (this.#isWritingBatches) {

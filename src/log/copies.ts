@@ -1,6 +1,6 @@
 /**
- * What the chain's core writes about this node's copies of segments (`chain/events.ts`, ChainRecord), done to a partition's log.
- * Each change is in memory at once, and in the journal behind everything that was written before it about the same partition.
+ * Applies the chain core's changes to this node's segment replicas (`chain/events.ts`, ChainRecord) to a partition's
+ * log. Each change takes effect in memory at once. In the journal it follows all earlier entries of the same partition.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -20,13 +20,16 @@ export interface NewCopy {
   readonly id: SegmentId
   readonly base: Offset
   readonly epoch: number
-  /** -1: as its first batch will say. */
+  /** -1 to take the leader epoch from the replica's first batch. */
   readonly leaderEpoch: LeaderEpoch | -1
   readonly producers: readonly ProducerState[] | null
   readonly isCache?: boolean
 }
 
-/** `write` is the core's number for it, which the log's `WriteOrder` is told when it is durable. */
+/**
+ * Creates a replica. `write` is the core's write number, which is reported to the log's `WriteOrder` once the change is
+ * durable.
+ */
 export function openCopy(log: PartitionLog, begun: NewCopy, write: number): SegmentCopy {
   const { id, base, epoch, leaderEpoch, producers, isCache = false } = begun
   const facts: CopyFacts = {
@@ -57,7 +60,7 @@ export function openCopy(log: PartitionLog, begun: NewCopy, write: number): Segm
   return copy
 }
 
-/** What was not known when the copy began: its write epoch, the producers where it begins. */
+/** Records what was unknown when the replica was opened: its write epoch, and the producer state at its base offset. */
 export function learnOfCopy(
   log: PartitionLog,
   copy: SegmentCopy,
@@ -68,25 +71,29 @@ export function learnOfCopy(
   if (producers !== null && copy.producers === null && copy.progress.flushedEnd === copy.base) {
     copy.producers = tableOf(producers)
     copy.trackTransactions()
-    // A disk that does not state its copies says them so, before any batch.
+    // A node that does not record replicas in its journal writes the producer state as a checkpoint, before any batch.
     if (!log.store.statesCopies && !copy.isCache && producers.length > 0)
       log.store.journal.append(new CheckpointNote(copy, producers, { allProducers: true }))
   }
-  // Too late once the file has batches: the next start would take the replica for one that has noted its aborted transactions.
+  // Do not record the producer state once the file has batches: the next start would assume that the replica has
+  // tracked its aborted transactions.
   const producersAtBase = before.producersAtBase ?? (copy.producers === null ? null : producers)
   change(log, copy, { epoch: Math.max(before.epoch, epoch), producersAtBase }, write)
 }
 
 export interface CopiedBatch {
   readonly header: BatchHeader
-  /** They belong to the log from here on. */
+  /** The log takes ownership of these bytes. */
   readonly bytes: Rope
   readonly base: Offset
-  /** As of a journal entry. */
+  /** Same meaning as `JournalEntry.mayWait`. */
   readonly mayWait?: boolean
 }
 
-/** Takes a batch at the copy's end. Its writer gives it its place; one from another node has it already. */
+/**
+ * Appends a batch to the replica. On the writer, this stamps the base offset and leader epoch; a batch from another
+ * node has them already.
+ */
 export function appendToCopy(
   log: PartitionLog,
   copy: SegmentCopy,
@@ -113,7 +120,7 @@ export function fenceCopy(log: PartitionLog, copy: SegmentCopy, epoch: number, w
   change(log, copy, { fenceEpoch: epoch }, write)
 }
 
-/** Gives up what lies at or behind `end`, which is not committed. */
+/** Truncates the replica to `end`. The removed batches are not committed. */
 export function cutCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, write: number): void {
   const isBehindBatches = !isSettled(copy)
   const durableEnd = copy.durableEnd
@@ -130,7 +137,7 @@ export function cutCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, write
   })
 }
 
-/** The copy is complete: it never changes again, and goes to its file whole. */
+/** Marks the replica as complete. It never changes again, and all of it is flushed to its file. */
 export function sealCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, write: number): void {
   invariant(copy.nextOffset === end, 'a copy is sealed where it ends')
   copy.end = end
@@ -139,8 +146,9 @@ export function sealCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, writ
 }
 
 /**
- * Gives up the copy. Where the journal states copies it keeps saying so until the files are gone; a node by itself has the metadata
- * for that, which must not forget the segment before. `isDurable` runs when the files may go.
+ * Drops the replica. If the journal records replicas, it keeps the drop entry until the files are deleted. A standalone
+ * broker relies on the metadata instead, which must not forget the segment before then. `isDurable` is called when the
+ * files may be deleted.
  */
 export function dropCopy(
   log: PartitionLog,
@@ -177,7 +185,10 @@ export function dropCopy(
   })
 }
 
-/** A copy that the disk speaks of and that has no files (any more): it is not spoken of again. */
+/**
+ * Drops a replica that recovery found in the journal or checkpoint table but that has no files, so that later starts do
+ * not find it again.
+ */
 export function giveUp(store: LogStore, { id, base, topicId, partition }: FoundCopy): void {
   store.discardFound(id)
   store.journal.append(
@@ -200,7 +211,7 @@ function change(log: PartitionLog, copy: SegmentCopy, changes: Partial<CopyFacts
   const leaderEpoch = copy.leaderEpoch
   copy.facts = { ...before, leaderEpoch, ...changes }
   const isNews = changes.producersAtBase !== undefined && before.producersAtBase === null
-  // Producers are said once: there may be many.
+  // The producer state may be large, so it is written only once.
   const said = isNews ? copy.facts : { ...copy.facts, producersAtBase: null }
   note(log, copy, entryKinds.copy, copy.nextOffset, write, encodeCopy(said), !isSettled(copy))
 }
@@ -232,7 +243,10 @@ function note(
   })
 }
 
-/** What is said of a segment's copies keeps its order: behind one that waits for batches, all wait. */
+/**
+ * Journals an entry about a replica. The entries of one segment stay in order: if one waits behind batches, all later
+ * ones wait too.
+ */
 function say(
   log: PartitionLog,
   copy: SegmentCopy,

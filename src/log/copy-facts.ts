@@ -1,7 +1,7 @@
 /**
- * What a member's disk says of the copies that it holds (docs/formats/journal.md): a node that starts knows them without asking
- * anybody, however far its metadata is behind. Until a copy has its seal file, journal entries and the
- * checkpoint table say this; afterwards the seal file does.
+ * What a cluster node records on disk about each of its replicas (docs/formats/journal.md). A starting node thus knows
+ * its replicas without asking other nodes, however stale its metadata is. Journal entries and the checkpoint table hold
+ * this state until the replica has a seal file, which then takes over.
  */
 import type { LeaderEpoch, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { type Rope, ropeOf } from '../base/rope.ts'
@@ -16,17 +16,20 @@ import type { ProducerState } from './producers.ts'
 export interface CopyFacts {
   readonly topicId: TopicId
   readonly partition: number
-  /** The segment's write epoch; 0 while nobody has said it here. */
+  /** The segment's write epoch; 0 while this node does not know it. */
   readonly epoch: number
-  /** Nothing of a lower epoch is taken any more. */
+  /** The replica rejects writes with a lower epoch. */
   readonly fenceEpoch: number
-  /** Of all its batches; -1 while there is none. */
+  /** The leader epoch of all its batches; -1 while it has none. */
   readonly leaderEpoch: LeaderEpoch | -1
-  /** Null until the copy is complete and closed for ever. */
+  /** The replica's final end offset. Null until it is complete and sealed. */
   readonly sealedEnd: Offset | null
-  /** Null where nobody has said them here. */
+  /** The producer state at the segment's base offset. Null if this node has not received it. */
   readonly producersAtBase: readonly ProducerState[] | null
-  /** The journal or the checkpoint table says so; else it follows from the metadata of a node by itself. */
+  /**
+   * True if these facts are recorded in the journal or checkpoint table. A standalone broker derives them from the
+   * metadata instead.
+   */
   readonly isOnDisk: boolean
 }
 
@@ -36,17 +39,17 @@ const facts = {
   epoch: int64,
   fenceEpoch: int64,
   leaderEpoch: int32,
-  /** -1 for a copy that is not sealed. */
+  /** -1 if the replica is not sealed. */
   sealedEnd: int64,
-  /** `producersAtBase` are all that there are; else they are not known, or said by an earlier entry. */
+  /** True if `producersAtBase` is complete. Otherwise the producer state is unknown, or an earlier entry has it. */
   knowsProducers: bool,
   producersAtBase: array(producerTable),
 }
 
-/** Body of a journal entry that states a copy, or states it anew. */
+/** The body of a journal entry that records a new replica or updates one. */
 export const copyEntry = message({ name: 'CopyEntry', versions: [0, 0], ...onDisk, body: facts })
 
-/** Body of the entry that gives a copy up. */
+/** The body of a journal entry that drops a replica. */
 export const dropEntry = message({
   name: 'DropEntry',
   versions: [0, 0],
@@ -54,7 +57,7 @@ export const dropEntry = message({
   body: { topicId: uuid, partition: int32 },
 })
 
-/** In the checkpoint table. */
+/** A replica's row in the checkpoint table. */
 export const copyRow = struct({ segmentId: int64, base: int64, ...facts })
 
 export function rowOf(copy: CopyFacts): Body<typeof copyEntry> {
@@ -67,7 +70,7 @@ export function rowOf(copy: CopyFacts): Body<typeof copyEntry> {
   }
 }
 
-/** `before`: what is known of the same copy; its producers hold where the row does not say any. */
+/** Decodes a row. `before` is the earlier state of the same replica; its producer state is kept if the row has none. */
 export function factsOf(row: Body<typeof copyEntry>, before: CopyFacts | null): CopyFacts {
   return {
     topicId: row.topicId,
@@ -81,7 +84,7 @@ export function factsOf(row: Body<typeof copyEntry>, before: CopyFacts | null): 
   }
 }
 
-/** A copy's entry on its way into the journal. */
+/** A journal entry about a replica, queued for writing. */
 export class CopyNote implements JournalEntry {
   readonly kind: EntryKind
   readonly segmentId: SegmentId

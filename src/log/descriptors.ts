@@ -1,7 +1,7 @@
 /**
- * Open segment files, the least recently used closed first. A file that was written is closed only after a successful sync:
- * a file opened again could miss the error of a write-back that failed in between. Where a sync has found no room the descriptor is
- * spent: readers end with it, and whoever comes next gets a new one.
+ * An LRU cache of open segment files. A file that was written is closed only after a successful sync, because a
+ * reopened file could miss the error of a write-back that failed in between. If a sync fails because the disk is full,
+ * the descriptor is retired: current readers finish with it, and later callers get a new one.
  */
 import { isDiskFull, systemCode, TidelogError } from '../base/errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../io/disk.ts'
@@ -15,11 +15,11 @@ interface Held {
 }
 
 export class Descriptors {
-  /** Told of a file that is missing, or that did not give what it should. It may only have been deleted just now. */
+  /** Called when a read finds a file missing or corrupt. The file may simply have been deleted a moment ago. */
   onUnreadable: (path: string) => void = () => {}
   readonly #disk: Disk
   readonly #limit: number
-  /** In order of use, the longest unused first. */
+  /** Least recently used first. */
   readonly #held = new Map<string, Held>()
   readonly #closing = new Set<Promise<void>>()
   #closed = false
@@ -37,7 +37,7 @@ export class Descriptors {
     try {
       return await task(await held.opening)
     } catch (error) {
-      // A file that could not be opened is asked for again next time.
+      // Do not cache a failed open, so that the next call tries again.
       if (
         await held.opening.then(
           () => false,
@@ -56,7 +56,10 @@ export class Descriptors {
     }
   }
 
-  /** Writes and syncs. When the disk is full all of it is to be written again; after any other failed sync the node must stop. */
+  /**
+   * Writes and syncs. If the disk is full, the caller must write all chunks again. After any other failed sync the node
+   * must stop.
+   */
   async writeSynced(path: string, chunks: readonly Buffer[], position: number): Promise<void> {
     await this.use(path, 'create', async file => {
       const held = this.#held.get(path)
@@ -81,7 +84,7 @@ export class Descriptors {
     await this.#close(held)
   }
 
-  /** Another file has this path now: its current users finish with the old one. */
+  /** Called when another file has replaced the one at `path`. Current users finish with the old file. */
   reopen(path: string): void {
     const held = this.#held.get(path)
     if (held === undefined) return
@@ -89,7 +92,7 @@ export class Descriptors {
     if (held.users === 0) held.onUnused?.()
   }
 
-  /** Nobody gets this descriptor any more; it is closed when its last user is done. */
+  /** Stops handing out this descriptor, and closes it when its last user is done. */
   #retire(path: string, held: Held): Promise<void> {
     if (this.#held.get(path) === held) this.#held.delete(path)
     const unused = new Promise<void>(resolve => (held.onUnused = resolve)).then(() => this.#close(held))
@@ -107,7 +110,7 @@ export class Descriptors {
     await closing
   }
 
-  /** Closes everything once its users are done; nothing is opened any more. */
+  /** Closes all files once their users are done. Later calls of `use` fail. */
   async close(): Promise<void> {
     this.#closed = true
     for (const path of [...this.#held.keys()]) await this.forget(path)

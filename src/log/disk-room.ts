@@ -1,16 +1,23 @@
 /**
- * Whether the disk has room, as those find out who need some. It is full from the first refusal on, until everybody who was refused
- * has been given room: so what is told does not change with each attempt.
+ * Tracks whether the disk is full, from the results of the components that write to it. The disk counts as full from
+ * the first failed write until every component that failed has succeeded again, so that the reported state does not
+ * flap with each attempt.
  */
 
-/** `journal`: groups into files that are there. `files`: the journal's next file. `segments`: the flusher. `start`: a node that opens. */
+/**
+ * The components that need disk space. `journal`: writes of groups into existing files. `files`: creation of the next
+ * journal file. `segments`: the flusher. `start`: a starting node.
+ */
 export type RoomSeeker = 'journal' | 'files' | 'segments' | 'start'
 
 export class DiskRoom {
   readonly #refused = new Set<RoomSeeker>()
   readonly #onChange: (full: unknown) => void
 
-  /** `onChange` is told what the system said when the disk is full, and null when there is room again. */
+  /**
+   * `onChange` is called with the system error when the disk becomes full, and with null when there is free space
+   * again.
+   */
   constructor(onChange: (full: unknown) => void = () => {}) {
     this.#onChange = onChange
   }

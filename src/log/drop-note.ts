@@ -1,4 +1,7 @@
-/** A copy was given up, and may have files yet: the journal says so until they are gone. */
+/**
+ * The journal entry of a dropped replica whose files may still exist. It stays in the journal until the files are
+ * deleted.
+ */
 import { type Rope, ropeOf } from '../base/rope.ts'
 import { encodeDrop } from './copy-facts.ts'
 import type { JournalRun, Pinned } from './forwarding.ts'
@@ -45,7 +48,10 @@ export class DropNote implements Pinned {
     this.#log.store.dropped.delete(this)
   }
 
-  /** Null where it cannot be said again: that would take along a copy that has come back since. Then the files go now. */
+  /**
+   * Offers this entry for forwarding to a new journal file. Returns null if the same segment has a replica here again,
+   * because a repeated drop entry would drop that one too. The old files are then deleted at once.
+   */
   runInJournal(): JournalRun | null {
     const { file: oldest, body } = this
     if (oldest === null) return null
@@ -63,7 +69,7 @@ export class DropNote implements Pinned {
         this.gone()
         store.flusher.kick()
       },
-      // It is tried again when its time comes.
+      // On failure, the regular delayed deletion tries again.
       () => {},
     )
   }

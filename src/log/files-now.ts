@@ -1,6 +1,7 @@
 /**
- * Which files make up the log at this moment, and how much of each: what a power loss would leave, for backups. Everything is asked in
- * one turn of the event loop, so that no file is ahead of the journal.
+ * Lists the files that make up the log at this moment and the durable length of each, for backups. The result equals
+ * what a power loss would leave. All of it is collected in one event loop iteration, so that no file is ahead of the
+ * journal.
  */
 import type { JournalPosition } from './journal.ts'
 import type { JournalFile } from './journal-files.ts'
@@ -9,17 +10,19 @@ import type { SegmentCopy } from './segment-copy.ts'
 
 export interface FileNow {
   readonly path: string
-  /** What lies behind is younger. Null for all of a file that never changes any more. */
+  /**
+   * The length to copy; later bytes were written after this moment. Null to copy all of a file that no longer changes.
+   */
   readonly end: number | null
-  /** Its length, where zeros follow `end`; otherwise about what it takes on the disk. */
+  /** The file's full length if zeros follow `end`. Otherwise its approximate size on disk. */
   readonly bytes: number
 }
 
-/** Groups up to `at` are durable; of later ones nothing counts. */
+/** The journal's files. Groups up to `at` are durable, and later ones are left out. */
 export function journalNow(live: readonly JournalFile[], at: Pick<JournalPosition, 'file' | 'position'>): FileNow[] {
   const current = at.file === null ? -1 : live.indexOf(at.file)
   return live.map((file, i) => {
-    // One without a group has no header of this life yet.
+    // A file without a group does not have the header of its current generation yet.
     const written = i === current && at.position > sectorBytes ? at.position : 0
     return { path: file.name, end: i < current ? file.bytes : written, bytes: file.bytes }
   })

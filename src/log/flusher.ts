@@ -1,17 +1,19 @@
 /**
- * Moves what is durable in the journal into the segment files, in the background, so that memory and journal can be let go.
- * One run at a time: write, sync, checkpoint. Which partition is next:
+ * Writes batches that are durable in the journal to their segment files in the background, so that memory and journal
+ * files can be freed. It flushes one run (a partition's consecutive unflushed batches) at a time: write, sync,
+ * checkpoint. Partitions are chosen in this order:
  *
- *   1. those that keep the oldest journal file, when the journal is longer than it should be or has no room;
- *   2. sealed segments, which wait for their seal file;
- *   3. the largest run, when it is worth a sync or memory is short;
- *   4. anything of some size that has been waiting for a while. Under a steady load runs grow for longer, and are written in fewer pieces.
+ * 1. those that pin the oldest journal file, if the journal is over its target size or full;
+ * 2. those with sealed segments that wait for their seal file;
+ * 3. the largest run, if it is worth a sync or memory is short;
+ * 4. any run of some size that has waited for a while. Under a steady load, runs may grow for longer and are written in
+ *    fewer pieces.
  *
- * While nobody waits for it a run goes in pieces with rests, so that the journal has the disk. The rests become shorter as the journal comes near
- * its bound, where all producers would have to wait.
+ * While no append is waiting for it, a run is written in pieces with pauses, which leaves the disk to the journal. The
+ * pauses shrink as the journal nears its size limit, at which all producers would have to wait.
  *
- * A full disk blocks it, never fails it: it tries again, and `blocked` tells appends not to wait for memory. A failed sync
- * ends the process.
+ * A full disk blocks the flusher but never fails it. It retries, and `blocked` signals to appends that they should not
+ * wait for memory. A failed sync ends the process.
  */
 import { isPassing, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
@@ -19,42 +21,50 @@ import { BackgroundPace, Inflow, pieceBytes, restPerWork } from './background-pa
 import type { PartitionFlush } from './partition-flush.ts'
 
 export interface FlushSettings {
-  /** A run this long is worth a sync of its own. */
+  /** A run of this size is worth its own sync. */
   readonly runBytes: number
-  /** At most so much is written before a sync. */
+  /** The most bytes written before a sync. */
   readonly runBytesMax: number
-  /** Shorter runs wait until memory or the journal asks for them. */
+  /** Smaller runs are flushed only when memory or journal space is needed. */
   readonly thinBytes: number
-  /** How long a run that is not thin may wait. */
+  /** How long a run of at least `thinBytes` may wait. */
   readonly idleMs: number
 }
 
 export interface FlushJournal {
-  /** The journal is longer than it should be, or appends wait for room in it. */
+  /** Whether the journal is over its target size, or appends are waiting for journal space. */
   isLong(): boolean
-  /** Whether this partition keeps the oldest journal file. */
+  /** Whether this partition pins the oldest journal file. */
   holdsOldest(log: PartitionFlush): boolean
-  /** What was written to it since the start. */
+  /** Bytes written to the journal since the start. */
   bytesSoFar(): number
-  /** 1 while it is short, less and less until it comes near its bound, where it is 0. */
+  /** A factor for the flusher's pauses: 1 while the journal is short, falling to 0 as it nears its size limit. */
   patience(): number
-  /** Lets go of what nothing needs any more. True when something was freed. */
+  /** Frees journal files that are no longer needed. Resolves to true if any was freed. */
   trim(): Promise<boolean>
 }
 
 const retryMs = 250
 const tickMs = 500
-/** Of what a look at all partitions finds due, so much is flushed before the next look. */
+/** One scan of all partitions selects this fraction of those that are due. They are flushed before the next scan. */
 const nextShare = 1 / 8
-/** Above this share of the cache everything is flushed, the largest first. */
+/** When unflushed batches exceed this share of the log cache, all runs are flushed, the largest first. */
 const urgentPressure = 0.75
-/** While much is coming in, runs that have their size go as fast as the disk can above this share. */
+/**
+ * Under a flood of appends, full-size runs are flushed without pauses once unflushed batches exceed this share of the
+ * log cache.
+ */
 const calmPressure = 1 / 16
-/** Under a steady load a run may grow for so many times `idleMs`, while the cache is less full than this. */
+/**
+ * Under a steady load, a run may wait this many times `idleMs`, as long as cache pressure is below `steadyPressure`.
+ */
 const steadyIdleTimes = 5
 const steadyPressure = 1 / 4
 const steadyPieceBytes = 8 * pieceBytes
-/** Who waits for room asks again, at the latest when this has passed. */
+/**
+ * How long the flusher runs without pauses after a request for space. An append that still waits repeats its request
+ * within this time.
+ */
 const hurryMs = 1500
 
 export class Flusher {
@@ -67,19 +77,19 @@ export class Flusher {
   readonly #onProgress: () => void
   readonly #onFailure: (error: TidelogError) => void
   readonly #onBlocked: (error: unknown) => void
-  /** Partitions with something to flush or to seal, and since when. */
+  /** Partitions with something to flush or seal, each with the time since when it has waited. */
   readonly #dirty = new Map<PartitionFlush, number>()
-  /** What the last look at all of them found, the most urgent last. */
+  /** The partitions that the last scan selected, the most urgent last. */
   #next: PartitionFlush[] = []
   #running: Promise<void> | null = null
   #timer: Timer | null = null
   #again = false
-  /** Somebody has waited for room: everything is worth flushing, until nothing is left. */
+  /** Set when an append has waited for memory. Runs of any size are then flushed until none is left. */
   #isHurried = false
   #hurriedAtMs = Number.NEGATIVE_INFINITY
-  /** The last attempt was refused. */
+  /** True if the last attempt failed with a transient error. */
   #blocked = false
-  /** The next one comes by time. */
+  /** True while waiting for the retry timer; `kick` does nothing meanwhile. */
   #pausing = false
   #stopped = false
 
@@ -103,12 +113,12 @@ export class Flusher {
     this.#onBlocked = options.onBlocked
   }
 
-  /** The disk is full, or a file could not be opened; until an attempt gets through. */
+  /** True after the disk was full or a file could not be opened, until an attempt succeeds. */
   get blocked(): boolean {
     return this.#blocked
   }
 
-  /** There is something new to flush or to seal in this partition. */
+  /** Notifies the flusher that this partition has something new to flush or seal. */
   add(log: PartitionFlush): void {
     if (!this.#dirty.has(log)) this.#dirty.set(log, this.#clock.monotonicMs())
     const isDue = log.awaitsSeal || log.unflushedBytes >= this.#settings.runBytes
@@ -121,7 +131,7 @@ export class Flusher {
     this.#dirty.delete(log)
   }
 
-  /** Looks again: memory, the journal or a segment's state has changed. */
+  /** Checks for work again, after a change in memory, the journal or a segment's state. */
   kick(): void {
     if (this.#stopped || this.#pausing) return
     if (this.#running !== null) {
@@ -138,13 +148,16 @@ export class Flusher {
     })
   }
 
-  /** Somebody waits for memory. */
+  /** Called when an append is waiting for memory. */
   hurry(): void {
     this.#isHurried = true
     this.freeJournal()
   }
 
-  /** The journal waits for a file: what keeps the oldest goes without rests. To flush all that there is would take longer. */
+  /**
+   * Called when the journal is waiting for a file. Flushes what pins the oldest file without pauses; flushing
+   * everything would take longer.
+   */
   freeJournal(): void {
     this.#next = []
     this.#hurriedAtMs = this.#clock.monotonicMs()
@@ -152,7 +165,7 @@ export class Flusher {
     this.kick()
   }
 
-  /** Finishes the run it is at, and stops. */
+  /** Finishes the current run and stops. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#timer?.cancel()
@@ -194,20 +207,24 @@ export class Flusher {
     const { isSteady } = this.#inflow
     const calmBytes = isSteady ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
-    // What makes no progress is not picked again until something changes there, which may be in this very moment.
+    // Remove the partition before flushing. If it makes no progress, it is picked again only after a change, and that
+    // change may arrive during the flush.
     const since = this.#dirty.get(log) ?? beganMs
     this.#dirty.delete(log)
     const didSomething = await log.flushNext(bytesMax, isCalm && !isSteady ? this.#pace : null).catch(error => {
       this.#dirty.set(log, since)
       throw error
     })
-    // The rest of a run is due at once.
+    // If the run was flushed only in part, the remainder is due at once.
     if (didSomething && log.needsFlush)
       this.#dirty.set(log, log.unflushedBytes >= bytesMax ? Number.NEGATIVE_INFINITY : this.#clock.monotonicMs())
     if (isCalm && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.patience())
   }
 
-  /** What much has left behind can wait, as long as nobody does: records that come one by one need the disk more. */
+  /**
+   * Whether to flush in pieces with pauses. The backlog of a burst can wait as long as no append is waiting for it,
+   * because single records need the disk more.
+   */
   #mayRest(log: PartitionFlush, nowMs: number): boolean {
     const isWaitedFor = nowMs - this.#hurriedAtMs < hurryMs
     const pressure = this.#pressure()
@@ -217,7 +234,7 @@ export class Flusher {
     return !this.#isHurried && !this.#journal.isLong() && (!isFull || pressure < calmPressure)
   }
 
-  /** Full disks and missing descriptors pass; anything else does not. */
+  /** A full disk and a lack of file descriptors are transient, and are retried. Any other error is fatal. */
   #refused(error: unknown): void {
     if (isPassing(error)) {
       if (!this.#blocked) this.#onBlocked(error)
@@ -230,7 +247,10 @@ export class Flusher {
     this.#onFailure(error instanceof TidelogError ? error : new TidelogError('DISK_FAILED', 'flushing failed', error))
   }
 
-  /** Of many thousands one look finds the next ones, too, as looking at all before each would cost more than flushing. */
+  /**
+   * Returns the next partition to flush. One scan selects several, because with many thousands of partitions a scan
+   * before each flush would cost more than the flush.
+   */
   #pick(): PartitionFlush | null {
     const scoreOf = this.#scoring()
     for (let next = this.#next.pop(); next !== undefined; next = this.#next.pop()) {
@@ -247,7 +267,9 @@ export class Flusher {
     return this.#next.pop() ?? null
   }
 
-  /** What is flushed before others, as things stand; 0 for what can wait. */
+  /**
+   * Returns a function that gives a partition's flush priority under the current conditions. 0 means that it can wait.
+   */
   #scoring(): (log: PartitionFlush, since: number) => number {
     const { runBytes, thinBytes, idleMs } = this.#settings
     const isLong = this.#journal.isLong()

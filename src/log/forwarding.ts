@@ -1,20 +1,22 @@
 /**
- * What the journal is still needed for, written again at its head, so that its oldest files can go. This keeps a journal long although little of
- * it is needed:
+ * Forwarding rewrites the entries that are still needed at the head of the journal, so that its oldest files can be
+ * freed. Three kinds of entries keep a journal long although little of it is needed:
  *
- *   - thin runs, in thousands of partitions: to bring each to its segment file takes a sync for each;
- *   - stuck ones, which no segment file may have yet: they wait for nodes that are away, for however long;
- *   - copies that were given up: it says so until their files are gone, which is a while later.
+ * - thin runs (a few small batches) in thousands of partitions: flushing them would cost one sync each;
+ * - stuck runs, which may not be flushed yet: they wait indefinitely for nodes that are down;
+ * - drop entries of replicas, which stay until the replica's files are deleted some time later.
  *
  *     file 1      file 2      file 3            file 4 begins
- *     a0 b0 …     a1 …        b1 …              a0 a1 b0 b1, then what comes next
+ *     a0 b0 …     a1 …        b1 …              a0 a1 b0 b1, then new entries
  *
- * They come first in a file that begins, all that the journal has of a copy: so its batches stay in their order, whoever reads the journal. For
- * that, files that had some of them go in one step (`JournalFile.goesWith`). None goes before what replaces it is synced.
+ * Forwarded entries come first in a new file, and include all batches that the journal has of a replica. Any reader of
+ * the journal therefore sees a replica's batches in order. For the same reason, the files that held them are freed in
+ * one step (`JournalFile.goesWith`), and only after the forwarded entries are synced.
  *
- * Bound: as much as was written otherwise since, an eighth of the journal's bound at a time, and no more than the file that begins and the spares
- * hold without the last one. So whatever becomes of the disk meanwhile, what was begun comes to its end, and the metadata has room. For what needs
- * more there are more spares soon; the rest is left to the flusher.
+ * Limits: forwarding writes no more than other entries have written since, and at most an eighth of the journal's size
+ * limit per round. A round must also fit in the new file and the spares, not counting the last spare. So a round can
+ * always finish, even if the disk fills up, and the metadata still has space. If a round needs more files, more spares
+ * are prepared; the rest is left to the flusher.
  */
 import type { Rope } from '../base/rope.ts'
 import type { DropNote } from './drop-note.ts'
@@ -24,22 +26,22 @@ import { type EntryKind, entryHeaderBytes, groupHeaderBytes, toSector } from './
 import { type CachedBytes, lend } from './log-cache.ts'
 import type { PartitionLog } from './partition-log.ts'
 
-/** An entry that keeps its file. */
+/** A journal entry that keeps its journal file from being freed. */
 export interface Pinned extends Pick<JournalEntry, 'kind' | 'segmentId' | 'base' | 'end' | 'body'> {
   file: JournalFile | null
-  /** The journal is no longer needed for it. */
+  /** Releases the journal file, which the entry no longer needs. */
   unpin(): void
-  /** Where its bytes lie, if that may be used for something else afterwards. */
+  /** The cache memory that holds its bytes, if that memory may be reused later. */
   readonly cached?: Pick<CachedBytes, 'slabs'>
 }
 
-/** What the journal alone has of a copy. */
+/** The entries of one replica that exist only in the journal. */
 export interface JournalRun {
   readonly oldest: JournalFile
   readonly bytes: number
-  /** How many batches it has, at most. */
+  /** An upper bound on its number of batches. */
   readonly count: number
-  /** Nothing but time or other nodes lets go of it. */
+  /** True if the flusher cannot release it; only time or other nodes can. */
   readonly isStuck: boolean
   entries(): readonly Pinned[]
 }
@@ -48,15 +50,18 @@ export interface ForwardingGround {
   readonly files: JournalFiles
   readonly partitions: ReadonlySet<PartitionLog>
   readonly dropped: ReadonlySet<DropNote>
-  /** Runs shorter than that are thin. */
+  /** Runs smaller than this are thin. */
   readonly thinBytes: number
   readonly journalBytesMax: number
   readonly fileBytes: number
-  /** What was written to the journal since the start. */
+  /** Bytes written to the journal since the start. */
   writtenBytes(): number
-  /** The newest of the files that make the journal longer than it should be, once it has so much more; 0 for none. */
+  /**
+   * The sequence number of the newest file that would exceed the journal's target size if the journal grew by
+   * `moreBytes`. 0 if there is none.
+   */
   surplus(moreBytes: number): number
-  /** All that was begun is durable: files may be free. */
+  /** Called when all entries of a round are durable, so that files may now be freeable. */
   onDone(): void
 }
 
@@ -64,20 +69,26 @@ interface ChosenRun extends JournalRun {
   readonly chosen: readonly Pinned[]
 }
 
-/** Of the journal's bound. */
+/** The share of the journal's size limit that one round may forward. */
 export const forwardedShare = 1 / 8
-/** The rest of a file is for headers, and for what the metadata writes meanwhile. */
+/**
+ * The share of a file that forwarded entries may fill. The rest is for headers, and for metadata entries written
+ * meanwhile.
+ */
 const filledShare = 7 / 8
 const lastSpareShare = 1 / 2
-/** Records wait while a round is written: a tenth of a second or two. What thin runs have beyond that, the flusher brings to their files. */
+/**
+ * The most bytes of thin runs in one round. Appends wait while a round is written, for 0.1 to 0.2 s. The flusher
+ * handles the remaining thin runs.
+ */
 const thinRoundBytesMax = 32 << 20
-/** Runs grow until the next round. */
+/** The factor by which runs are expected to grow before the next round. */
 const growth = 1.5
 
 export class Forwarding {
   readonly #ground: ForwardingGround
   #underWay = 0
-  /** So much may be written again. */
+  /** The remaining budget of bytes that may be forwarded. */
   #leftBytes: number
   #countedBytes = 0
 
@@ -86,24 +97,25 @@ export class Forwarding {
     this.#leftBytes = ground.journalBytesMax * forwardedShare
   }
 
-  /** Soon the oldest files are needed for less. */
+  /** Whether a round is in progress, which will soon unpin entries in the oldest files. */
   get isUnderWay(): boolean {
     return this.#underWay > 0
   }
 
   /**
-   * Whether nothing else would let go of the oldest file that is needed: for that it may have the last spare. Thin runs are not worth that, as
-   * the flusher gets there, too.
+   * Whether only forwarding can release the oldest pinned file. It may then use the last spare. Thin runs do not
+   * justify that, because the flusher can release them too.
    */
   get isDue(): boolean {
     const { oldestNeeded } = this.#ground.files
     return this.#choose(this.#candidates(false), lastSpareShare).some(({ oldest }) => oldest === oldestNeeded)
   }
 
-  /** What comes first in the file that begins now. */
+  /** Starts a round. Returns the entries to write first in the journal file that is being started. */
   begin(): JournalEntry[] {
     const { files, fileBytes } = this.#ground
-    // Of thousands of partitions one look has to do for both.
+    // With thousands of partitions a scan is costly, so one scan serves both this round and the preparation of the
+    // next.
     const candidates = this.#ground.surplus(fileBytes) === 0 ? [] : this.#candidates(files.hasSpare)
     const filesFree = files.hasSpare ? 1 + files.sparesBeyondLast : lastSpareShare
     const entries = this.#choose(candidates, filesFree).flatMap(({ chosen, bytes }) => {
@@ -118,8 +130,8 @@ export class Forwarding {
   }
 
   /**
-   * Of each copy what the journal has of it: in files that are too many, and in those that have to go with them. So many files take it; less than
-   * one is a part of the last spare, which is for stuck runs alone.
+   * Chooses the runs to forward: those that start in surplus files, or in files that must be freed together with them.
+   * They must fit in `filesFree` files. A value below 1 means a part of the last spare, which only stuck runs may use.
    */
   #choose(candidates: readonly JournalRun[], filesFree: number): ChosenRun[] {
     const { files } = this.#ground
@@ -135,7 +147,7 @@ export class Forwarding {
       const bytesMax = run.isStuck ? this.#leftBytes : Math.min(this.#leftBytes, thinRoundBytesMax)
       const chosen = bytes + runBytes > bytesMax ? [] : run.entries()
       const longest = chosen.reduce((longest, { body }) => Math.max(longest, groupBytes(body.length)), longestBytes)
-      // One that has a file of its own does not come first in another.
+      // A batch that needs an oversize file of its own cannot be forwarded to an ordinary one.
       const fits = files.fitsOrdinary(longest) && this.#filesFor(bytes + runBytes, longest) <= filesFree
       if (chosen.length === 0 || !fits) continue
       bytes += runBytes
@@ -146,7 +158,10 @@ export class Forwarding {
     return runs
   }
 
-  /** Has the files made that the next round will take: the one that begins it, more, and the last one, which stays. */
+  /**
+   * Requests the spares that the next round will need: the file that starts it, any further files, and the last spare,
+   * which stays in reserve.
+   */
   #prepareNext(candidates: readonly JournalRun[]): void {
     const { files, fileBytes, journalBytesMax } = this.#ground
     const newest = this.#ground.surplus(fileBytes)
@@ -161,7 +176,10 @@ export class Forwarding {
     files.keepSpares(Math.ceil(this.#filesFor(bytes * growth, longestBytes)) + 1)
   }
 
-  /** At the end of a file as much stays empty as the next batch is long; of two files that follow each other never more than one. */
+  /**
+   * Estimates how many files `bytes` need. The end of a file can waste as much space as the next batch is long, but two
+   * consecutive files never waste more than one file's size.
+   */
   #filesFor(bytes: number, longestBytes: number): number {
     const { fileBytes } = this.#ground
     return bytes / Math.max(fileBytes / 2, fileBytes * filledShare - longestBytes)
@@ -174,15 +192,16 @@ export class Forwarding {
     this.#countedBytes = writtenBytes
   }
 
-  /** The oldest first. */
+  /** The runs that could be forwarded, oldest first. */
   #candidates(withThin: boolean): JournalRun[] {
     const { files, partitions, dropped, thinBytes } = this.#ground
-    // Thin runs wait until the files of those before them have gone: one round after the other would tie more and more files together.
+    // Thin runs wait until the files of the previous round are freed. Otherwise each round would tie more files
+    // together.
     const thinMax = !withThin || files.live.some(({ goesWith }) => goesWith > 0) ? 0 : thinBytes
     const found: JournalRun[] = [...dropped].flatMap(note => note.runInJournal() ?? [])
     for (const log of partitions)
       for (const run of log.flush.runsInJournal()) if (run.isStuck || run.bytes < thinMax) found.push(run)
-    // What is stuck cannot go anywhere else.
+    // Within a file, stuck runs come first, because nothing else can release them.
     return found.sort((a, b) => a.oldest.seq - b.oldest.seq || Number(b.isStuck) - Number(a.isStuck))
   }
 
@@ -197,7 +216,7 @@ const groupBytes = (bodyBytes: number): number => toSector(groupHeaderBytes + en
 
 const seqOfLast = (entries: readonly Pinned[]): number => entries.at(-1)?.file?.seq ?? 0
 
-/** On its way into the journal for another time. */
+/** A pinned entry that is being written to the journal again. */
 class ForwardedEntry implements JournalEntry {
   readonly isForwarded = true
   readonly kind: EntryKind
@@ -208,7 +227,10 @@ class ForwardedEntry implements JournalEntry {
   readonly #pinned: Pinned
   readonly #goesWith: number
   readonly #onDone: () => void
-  /** It may be flushed meanwhile, and leave the cache. */
+  /**
+   * Releases this entry's reference to the bytes, which it holds because the batch may be flushed and evicted
+   * meanwhile.
+   */
   readonly #giveBack: () => void
   #file: JournalFile | null = null
 
@@ -238,7 +260,7 @@ class ForwardedEntry implements JournalEntry {
       former.goesWith = Math.max(former.goesWith, this.#goesWith)
       this.#pinned.unpin()
       this.#pinned.file = this.#file
-    } else if (this.#file !== null) this.#file.pins-- // It was flushed or given up meanwhile.
+    } else if (this.#file !== null) this.#file.pins-- // Flushed or dropped meanwhile.
     this.#giveBack()
     this.#onDone()
   }

@@ -1,5 +1,6 @@
 /**
- * What a start finds of one segment in the checkpoint table and the journal, until its partition takes it (`recovery.ts`).
+ * What crash recovery finds about one segment in the checkpoint table and the journal. It is kept here until the
+ * partition's log takes it over (`recovery.ts`).
  */
 import type { Offset, Position, SegmentId, TopicId } from '../base/ids.ts'
 import { type CheckpointRow, type Held, type Progress, toAborted, toHeld, toPoints } from './checkpoint.ts'
@@ -10,41 +11,47 @@ import type { ProducerState } from './producers.ts'
 import type { IndexPoint } from './segment-index.ts'
 import type { AbortedRange } from './transactions.ts'
 
-/** Where recovery found a batch that its segment file may lack. */
+/** The position in the journal of a batch that its segment file may lack. */
 export interface FoundBatch {
   readonly base: Offset
   readonly end: Offset
   readonly length: number
   readonly file: JournalFile
   readonly position: number
-  /** In the `ReplayCache`. */
+  /** The batch's position in the `ReplayCache`. */
   readonly keptAt: number
 }
 
-/** What recovery found of this node's copy of one segment. */
+/** What recovery found about this node's replica of one segment. */
 export interface FoundSegment {
   progress: Progress | null
   points: readonly IndexPoint[]
-  /** All producers as of a checkpoint table or of an entry that has them all; null when there is neither. */
+  /**
+   * The complete producer state, from the checkpoint table or from an entry with `allProducers`. Null if there is
+   * neither.
+   */
   producersInTable: readonly ProducerState[] | null
-  /** Producers of the runs flushed since then, in order. */
+  /** The producers of the batches flushed since then, in order. */
   producersSince: ProducerState[]
   /** Transactions whose abort marker is in the file. */
   aborted: AbortedRange[]
   batches: FoundBatch[]
   /** Offsets of batches that are known to be lost, in order. */
   lost: { readonly base: Offset; readonly end: Offset }[]
-  /** What the segment file has behind its progress, instead of the journal. */
+  /** The end of the batches beyond `progress` that the segment file holds in place of the journal. */
   held: Held | null
-  /** The log was durable up to here at some time: what is missing below is lost. */
+  /** The log was once durable up to this offset, so any missing lower offset is lost. */
   knownEnd: Offset
-  /** How much damage of unknown extent the journal had shown when this segment was last heard of. */
+  /** How many journal corruptions of unknown extent had been seen at this segment's latest entry. */
   damageSeen: number
-  /** What the disk says of the copy; null where only the metadata knows it. */
+  /** The replica's state as recorded on disk. Null if only the metadata knows the replica. */
   facts: CopyFacts | null
-  /** Where `facts` are known. */
+  /** The base offset; valid only if `facts` is set. */
   base: Offset
-  /** It was given up, and nothing was written of it to a file since: what files there are have to go. */
+  /**
+   * Set if the replica was dropped and nothing was flushed for the segment since. Any files that it still has must be
+   * deleted.
+   */
   dropped: DroppedCopy | null
 }
 
@@ -52,7 +59,7 @@ export interface DroppedCopy {
   readonly topicId: TopicId
   readonly partition: number
   readonly base: Offset
-  /** It says so until the files are gone. */
+  /** The journal file with the drop entry. It stays pinned until the replica's files are deleted. */
   readonly file: JournalFile
 }
 
@@ -105,7 +112,8 @@ export function toProgress(
 }
 
 /**
- * Batches that were written again (`forwarding.ts`) count where they were first. One that is damaged there is lost only if it is everywhere.
+ * Removes the duplicates that forwarding (`forwarding.ts`) creates: a batch counts at its first position. A corrupt
+ * batch is lost only if no other occurrence is intact.
  */
 export function settleRepeats(found: FoundSegment): void {
   if (found.lost.length > 0) {

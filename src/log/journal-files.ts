@@ -1,12 +1,14 @@
 /**
- * The journal's files: those that are live, in order, and the spares that the next ones come from. A file is filled with
- * zeros before its first use and used again afterwards, because overwriting costs a sync far less than growing.
+ * Manages the journal's files: the live files in order, and the spares from which the next ones are taken. A file is
+ * filled with zeros before its first use and is reused afterwards, because a sync after an overwrite costs far less
+ * than one that grows the file.
  *
- * A file's name is only its slot; its header says which life it is in. Freeing a file therefore needs no rename: its header
- * is overwritten when it is taken again.
+ * A file's name only identifies a slot. Its header states its generation, which is one use of the file. Freeing a file
+ * therefore needs no rename: its header is overwritten when it is reused.
  *
- * Bound: all files together stay within `bytesMax`. At the bound, or on a full disk, batches wait; one spare is kept for what
- * must go through even then (Raft's entries, checkpoints, marks, and within a bound what groups commit).
+ * Limit: all files together stay within `bytesMax`. At the limit, or on a full disk, batches wait. One spare is
+ * reserved for entries that must be written even then: Raft entries, checkpoints, marks and a limited amount of offset
+ * commits.
  */
 import { isDiskFull, isPassing, TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
@@ -34,16 +36,19 @@ export interface JournalSettings {
   readonly fileBytes: number
   /** Size of the very first file and its spare: small, so that a first start need not write 32 MiB. */
   readonly firstFileBytes: number
-  /** Bound of all files together. */
+  /** The limit on the total size of all files. */
   readonly bytesMax: number
-  /** Freed files kept for use again; more than that go back to the file system. */
+  /** How many freed files are kept for reuse. Further ones are deleted. */
   readonly sparesMax: number
   readonly groupBytesMax: number
-  /** How long the last group stays unproven when nothing follows it. */
+  /** How long the journal waits for another group before it writes a mark, which proves the last group durable. */
   readonly markDelayMs: number
-  /** Left out where no group waits for more batches. */
+  /** Absent if groups never wait for more batches. */
   readonly pace?: CommitPaceSettings | undefined
-  /** Members of a cluster state their copies in the journal, whose version is then the one that knows such entries. */
+  /**
+   * True on cluster nodes, which record their replicas in the journal. Files then have the format version that allows
+   * those entries.
+   */
   readonly statesCopies?: boolean
 }
 
@@ -60,9 +65,12 @@ export interface JournalFile {
   readonly bytes: number
   readonly salt: number
   readonly file: RenewableFile
-  /** So many entries in it are not yet safe elsewhere. */
+  /** The number of entries in this file that are still needed. */
   pins: number
-  /** Files up to this one go in the same step, or none: what they have would lack its beginning. */
+  /**
+   * This file may be freed only together with all files up to this sequence number. Otherwise the remaining files would
+   * hold a replica's batches without the earlier ones.
+   */
   goesWith: number
 }
 
@@ -72,26 +80,29 @@ interface Spare {
   readonly file: RenewableFile
 }
 
-/** The files that a start finds. */
+/** The journal files that recovery finds. */
 export interface FoundFiles {
-  /** Files of consecutive lives, the oldest first; the newest is where writing goes on. */
+  /** Files of consecutive generations, oldest first. Writing continues in the newest. */
   readonly live: readonly JournalFile[]
-  /** Files whose life is over. */
+  /** Files that are free for reuse. */
   readonly spares: readonly Spare[]
   readonly slots: readonly string[]
-  /** The number of the next life. Higher than any that the checkpoint table speaks of, even when no file is live. */
+  /** The next generation number. It is higher than any that the checkpoint table refers to, even if no file is live. */
   readonly nextSeq: number
 }
 
 const spareTarget = 2
 const zeros = Buffer.alloc(pieceBytes)
-/** Long enough to bypass the page cache, whose pages the journal's first writes would only have to drop again. */
+/** Large enough to bypass the page cache. The journal's first writes would only have to drop those pages again. */
 const hurriedPieceBytes = 8 * pieceBytes
 const retryMs = 250
 const looksPerAttempt = 20
-/** Where a file is full sooner than that, the next one is made as fast as the disk can. */
+/** If a file fills up faster than this, the next one is created without pauses. */
 const slowFileMs = 2000
-/** Who waits for a file asks more often. */
+/**
+ * After this long without a request for a file, creation is throttled again. A waiting journal repeats its request more
+ * often.
+ */
 const quietMs = 500
 
 export class JournalFiles {
@@ -109,17 +120,17 @@ export class JournalFiles {
   readonly #spares: Spare[] = []
   #sparesWanted = spareTarget
   #nextSlot = 1
-  /** How often a full disk was asked for its room. */
+  /** How many times the free space of a full disk was checked. */
   #looks = 0
   #nextSeq = 1
   #bytes = 0
   #preparing: Promise<void> | null = null
   #retry: Timer | null = null
   #closed = false
-  /** A broker inside a program outlives its failure, and would make one file after another. */
+  /** An embedded broker's process survives the failure, and would otherwise keep creating files. */
   #hasFailed = false
   #takenAtMs = Number.NEGATIVE_INFINITY
-  /** When somebody last asked for a file, and got one or not. */
+  /** When a file was last requested, successfully or not. */
   #wantedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: {
@@ -128,9 +139,9 @@ export class JournalFiles {
     random: Random
     identity: Identity
     settings: JournalSettings
-    /** There is a spare more than before. */
+    /** Called when a spare has become available. */
     onRoom: () => void
-    /** The journal has become a file longer. */
+    /** Called when a file has been added to the live files. */
     onTaken?: () => void
     onFailure: (error: unknown) => void
     room?: DiskRoom
@@ -147,7 +158,7 @@ export class JournalFiles {
     this.#pace = new BackgroundPace(options.clock)
   }
 
-  /** Of the files whose life begins now. */
+  /** The format version of newly started files. */
   get version(): number {
     return this.#settings.statesCopies === true ? journalVersion : journalVersionAlone
   }
@@ -168,7 +179,7 @@ export class JournalFiles {
     return this.#spares.length > 0
   }
 
-  /** The file system had no room for another file at the last attempt. */
+  /** Whether the last attempt to create a file found the disk full. */
   get diskFull(): boolean {
     return this.#room.isRefused('files')
   }
@@ -183,7 +194,9 @@ export class JournalFiles {
     this.#nextSeq = nextSeq
   }
 
-  /** Makes the first file of a new journal and its spare. On a full disk a journal that exists starts without a spare. */
+  /**
+   * Creates the first file of a new journal and its spare. On a full disk, an existing journal starts without a spare.
+   */
   async start(): Promise<void> {
     const wanted = this.#live.length === 0 ? spareTarget : 1
     await this.#dropExcess()
@@ -196,8 +209,9 @@ export class JournalFiles {
   }
 
   /**
-   * The next file in order, its header still to be written (`headerOf`) together with its first group. Null when there is
-   * none: `onRoom` tells when to ask again. `critical` may take the last spare.
+   * Takes a spare as the next live file. The caller writes its header (`headerOf`) together with its first group.
+   * Returns null if no spare is available; `onRoom` signals when to try again. Only a `critical` request may take the
+   * last spare.
    */
   take(bytesNeeded: number, critical: boolean): JournalFile | null {
     const at = this.#spares.findIndex(spare => spare.bytes - sectorBytes >= bytesNeeded)
@@ -214,23 +228,23 @@ export class JournalFiles {
     return file
   }
 
-  /** The last spare, if it has the size of others, for what makes room for more. */
+  /** Takes the last spare, if it is full-size, for a write that will free other files. */
   takeLast(): JournalFile | null {
     return this.take(this.#settings.fileBytes - sectorBytes, true)
   }
 
-  /** How many spares can be taken before the last one is. */
+  /** How many spares can be taken without using the last one. */
   get sparesBeyondLast(): number {
     return Math.max(0, this.#ordinarySpares - 1)
   }
 
-  /** So many spares are kept from now on, as far as the bound allows it, or as few as ever. */
+  /** Sets how many spares to keep, as far as the size limit allows. The number never falls below the default. */
   keepSpares(count: number): void {
     this.#sparesWanted = Math.max(count, spareTarget)
     this.prepare()
   }
 
-  /** A file of its own for an entry that no ordinary file holds; it is not used again. */
+  /** Creates a dedicated file for an entry that fits in no ordinary file. That file is not reused. */
   async takeOversize(bytesNeeded: number): Promise<JournalFile> {
     return this.#enlist(await this.#create(toSector(bytesNeeded) + sectorBytes))
   }
@@ -243,7 +257,9 @@ export class JournalFiles {
     return this.#header(file.seq, file.bytes, file.salt)
   }
 
-  /** How many of the oldest files can go: they hold nothing that is still needed. The newest is always needed. */
+  /**
+   * How many of the oldest files can be freed because none of their entries is needed. The newest file is never freed.
+   */
   freeable(): number {
     let count = 0
     let goesWith = 0
@@ -255,12 +271,15 @@ export class JournalFiles {
     return count
   }
 
-  /** The oldest that holds something that is still needed. */
+  /** The oldest file that has an entry that is still needed. */
   get oldestNeeded(): JournalFile | undefined {
     return this.#live.find(({ pins }) => pins > 0)
   }
 
-  /** The number of the newest file that is too many where those behind the `freed` oldest are to have `bytesMax`; 0 for none. */
+  /**
+   * Returns the sequence number of the newest file that must be freed for the live files to fit in `bytesMax`, or 0 if
+   * they fit. The `freed` oldest files are not counted.
+   */
   surplus(bytesMax: number, freed = 0): number {
     let bytes = this.#live.at(-1)?.bytes ?? 0
     for (let i = this.#live.length - 2; i >= freed; i--) {
@@ -271,7 +290,9 @@ export class JournalFiles {
     return 0
   }
 
-  /** Ends the life of the `count` oldest files. The caller has made durable what says that they are not needed. */
+  /**
+   * Frees the `count` oldest files. The caller must already have made durable the checkpoint that makes them obsolete.
+   */
   async free(count: number): Promise<void> {
     const freed = this.#live.splice(0, count)
     for (const file of freed) {
@@ -286,14 +307,14 @@ export class JournalFiles {
     this.#onRoom()
   }
 
-  /** Gives a spare back to the file system, for what a start cannot do without; not the last one. */
+  /** Deletes a spare to free disk space that a starting node needs. Never deletes the last spare. */
   async makeRoom(): Promise<boolean> {
     if (this.#spares.length < 2) return false
     await this.#discard(this.#spares.pop() as Spare)
     return true
   }
 
-  /** Sees to it that there are spares, in the background. */
+  /** Creates missing spares in the background. */
   prepare(): void {
     if (this.#closed || this.#hasFailed || this.#preparing !== null || this.#retry !== null) return
     if (!this.#wantsSpare()) {
@@ -348,8 +369,9 @@ export class JournalFiles {
   }
 
   /**
-   * Looked at before a full disk is written to again: a file that fits only in part takes the last room from others while it is tried. What
-   * the system says is no promise, in either direction (quotas, shared folders): now and then it is tried all the same.
+   * Checks the free space before another attempt on a full disk, because a file that fits only in part takes the last
+   * space from other writers meanwhile. The reported free space can be wrong in either direction (quotas, shared
+   * folders), so an attempt is made now and then regardless.
    */
   async #mayFit(): Promise<boolean> {
     if (++this.#looks % looksPerAttempt === 0) return true
@@ -375,8 +397,8 @@ export class JournalFiles {
   }
 
   /**
-   * A new file full of zeros, durable by content and by name. Its header comes last: a file that has one was synced before,
-   * whatever became of the process that made it.
+   * Creates a zero-filled file whose contents and name are durable. The header is written last, so a file that has a
+   * header was fully synced, even if the process that created it crashed.
    */
   async #create(bytes: number, when: 'now' | 'background' = 'now'): Promise<Spare> {
     const name = `${journalFolder}/${String(this.#nextSlot++).padStart(6, '0')}.journal`
@@ -406,9 +428,12 @@ export class JournalFiles {
     return { name, bytes, file }
   }
 
-  /** Between two pieces of a file that nobody waits for. A journal that is being closed needs it no more. */
+  /**
+   * Syncs and pauses between two pieces of a file that is created in the background. Throws if the journal is closing
+   * and no longer needs the file.
+   */
   async #yieldDisk(file: RenewableFile, name: string, beganMs: number): Promise<void> {
-    // So fast as they were taken, the next would have been by now.
+    // If files were still being used up quickly, the next one would have been requested by now.
     if (!this.#closed && this.#clock.monotonicMs() - this.#wantedAtMs > quietMs) this.#pace.relax()
     if (!this.#pace.isHurried) {
       await syncFile(file, name)
@@ -417,13 +442,13 @@ export class JournalFiles {
     if (this.#closed) throw new TidelogError('CLOSED', 'the journal is closed')
   }
 
-  /** A power loss brings back files that were removed before it. */
+  /** Deletes surplus spares. A power loss can bring back files that were deleted before it. */
   async #dropExcess(): Promise<void> {
     const isExcess = () => this.#spares.length > this.#settings.sparesMax || this.#bytes > this.#settings.bytesMax
     while (this.#spares.length > spareTarget && isExcess()) await this.#discard(this.#spares.pop() as Spare)
   }
 
-  /** Gives a file back to the file system. One that cannot be removed now is one too many that the next start meets. */
+  /** Deletes a file. If that fails with a transient error, the next start finds the file as a surplus spare. */
   async #discard(file: Spare): Promise<void> {
     this.#bytes -= file.bytes
     await file.file.close().catch(unlessPassing)

@@ -1,11 +1,12 @@
 /**
- * The journal's bytes (docs/formats/journal.md). A file is a header sector and then groups; a group is a header and its
- * entries, starts at a multiple of 512 and never crosses a file. All integers are big-endian.
+ * The journal's byte format (docs/formats/journal.md). A file is a header sector followed by groups. A group is a
+ * header and its entries, starts at a multiple of 512 and never crosses a file. All integers are big-endian.
  *
- * What makes recovery certain: a group header names the file's life (fileSeq), its own number (groupSeq) and its place
- * (position), and its checksum starts from a salt drawn for that life. So bytes left from an earlier life of a recycled
- * file never look alive, and no message can carry bytes that pass for a group. An entry's checksums hold anywhere, so the group header
- * also has a checksum of those: entries that an earlier write left in its place cannot complete a torn group.
+ * What makes recovery reliable: a group header states the file's generation (fileSeq), its own number (groupSeq) and
+ * its position, and its checksum starts from a random salt of that generation. So bytes left from an earlier generation
+ * of a reused file are never accepted, and no record can contain bytes that pass for a group. An entry's checksums are
+ * valid at any position, so the group header also has a checksum over them. Entries that an earlier write left at the
+ * same position thus cannot complete a torn group.
  */
 import { crc32c, crc32cOfStretch } from '../base/crc32c.ts'
 import { invariant } from '../base/invariant.ts'
@@ -18,18 +19,18 @@ export const groupHeaderBytes = 64
 export const entryHeaderBytes = 48
 /** The newest version that this program reads. */
 export const journalVersion = 2
-/** A node by itself writes this, as release 0.1.0 did: a file without entries of copies. */
+/** The version that a standalone broker writes, as release 0.1.0 did. Such a file has no entries about replicas. */
 export const journalVersionAlone = 1
-/** In the header of a file that was made and never used. */
+/** The `fileSeq` in the header of a file that was created but never used. */
 export const unusedFileSeq = 0
 
 const fileMagic = 0x5449_4445 // "TIDE"
 const fileKind = 0x4a52_4e4c // "JRNL"
 const groupMagic = 0x5447_5250 // "TGRP"
 
-/** What an entry says. Numbers are for ever; those from 5 on are in files of version 2 only. */
+/** The kinds of entries. The numbers never change; those from 5 on occur only in files of version 2. */
 export const entryKinds = {
-  /** A record batch, stamped with its offsets, as the producer sent it otherwise. */
+  /** A record batch as the producer sent it, except that its offsets are assigned. */
   batch: 1,
   /** A segment file holds everything below `end`, synced. */
   checkpoint: 2,
@@ -37,11 +38,11 @@ export const entryKinds = {
   raftEntry: 3,
   /** Raft's term and vote. */
   raftState: 4,
-  /** This node holds a copy of a replicated segment; or what is said of it has changed. */
+  /** This node holds a replica of a replicated segment, or that replica's state has changed. */
   copy: 5,
-  /** Everything of a copy from `end` on is given up. */
+  /** A replica is truncated to `end`. */
   cut: 6,
-  /** A copy is given up. */
+  /** A replica is dropped. */
   drop: 7,
 } as const
 export type EntryKind = (typeof entryKinds)[keyof typeof entryKinds]
@@ -54,7 +55,7 @@ export interface FileHeader {
   readonly diskId: Buffer
   readonly fileSeq: number
   readonly fileBytes: number
-  /** Drawn anew for every life of a file; the checksum of its group headers starts from it. */
+  /** Random for each generation of a file. The checksum of its group headers starts from it. */
   readonly salt: number
 }
 
@@ -71,7 +72,7 @@ export interface GroupHeader {
   readonly entriesChecksum: number
 }
 
-/** Of a mark, and of every group of a release without this field. */
+/** The `entriesChecksum` of a mark, and of every group written by a release without this field. */
 export const noEntriesChecksum = 0
 
 export interface EntryHeader {
@@ -79,7 +80,7 @@ export interface EntryHeader {
   readonly segmentId: number
   readonly base: number
   readonly end: number
-  /** The order in which entries came to this journal. Consecutive within a group, in every release. */
+  /** The order in which entries were written to this journal. Consecutive within a group, in every release. */
   readonly sequence: number
   readonly length: number
 }
@@ -100,7 +101,10 @@ export function encodeFileHeader(header: FileHeader): Buffer {
   return sector
 }
 
-/** The header; null when these bytes are none (a file never used, or torn); a version when it is one we do not know. */
+/**
+ * Returns the header, or null if the bytes are not a valid header (an unfinished or torn file). Returns
+ * `unknownVersion` for a version that this program cannot read.
+ */
 export function decodeFileHeader(sector: Buffer): FileHeader | { readonly unknownVersion: number } | null {
   if (sector.length < fileHeaderBytes || sector.readUInt32BE(0) !== fileMagic || sector.readUInt32BE(4) !== fileKind)
     return null
@@ -130,7 +134,7 @@ export function encodeGroupHeader(target: Buffer, at: number, header: GroupHeade
   target.writeUInt32BE(crc32cOfStretch(target, at + 8, at + groupHeaderBytes, salt), at + 4)
 }
 
-/** A group header with a good checksum, or null. Whether it is the one expected here is the reader's question. */
+/** Returns the group header if its checksum is valid, or null. The caller checks whether it is the expected group. */
 export function decodeGroupHeader(source: Buffer, at: number, salt: number): GroupHeader | null {
   if (at + groupHeaderBytes > source.length || source.readUInt32BE(at) !== groupMagic) return null
   if (source.readUInt32BE(at + 4) !== crc32cOfStretch(source, at + 8, at + groupHeaderBytes, salt)) return null
@@ -145,14 +149,17 @@ export function decodeGroupHeader(source: Buffer, at: number, salt: number): Gro
   }
 }
 
-/** The life that a group header speaks of, unchecked: for a file whose own header, and with it the salt, is lost. */
+/**
+ * The file generation that a group header states, unverified. Used for a file whose own header, and with it the salt,
+ * is lost.
+ */
 export function claimedFileSeq(source: Buffer): number | null {
   return source.readUInt32BE(0) === groupMagic ? readInt64(source, 8) : null
 }
 
 /**
- * Writes an entry's header. The checksum covers the header and, of a batch, the first 21 bytes (the batch's own checksum
- * covers the rest, and recovery checks both); of anything else the whole body.
+ * Writes an entry's header. The checksum covers the header and the body. For a batch it covers only the body's first 21
+ * bytes: the batch's own checksum covers the rest, and recovery verifies both.
  */
 export function encodeEntryHeader(target: Buffer, at: number, header: EntryHeader, body: Rope): void {
   invariant(header.length === body.length, 'an entry says how long its body is')
@@ -169,8 +176,8 @@ export function encodeEntryHeader(target: Buffer, at: number, header: EntryHeade
 }
 
 /**
- * An entry header that matches its own checksum, or null. So a damaged body is attributed to the right segment, or to none.
- * The entry's checksum needs the body: `entryCrcMatches`.
+ * Returns the entry header if it matches its own checksum, or null. A corrupt body is thus attributed to the right
+ * segment or to none. `entryCrcMatches` verifies the checksum that includes the body.
  */
 export function decodeEntryHeader(source: Buffer, at: number): EntryHeader | null {
   if (at + entryHeaderBytes > source.length) return null

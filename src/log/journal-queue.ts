@@ -1,7 +1,14 @@
 /**
- * What waits to be written to the journal, in five ranks. Each keeps its order, and lower ranks go first: the metadata's log; batches that the
- * journal has already, and that nothing said of their copies may overtake; checkpoints and all else that is no batch; then what groups commit;
- * then all other batches. What must come behind batches has their rank.
+ * The queue of entries that wait to be written to the journal. It has five ranks, each in FIFO order, and lower ranks
+ * are written first:
+ *
+ * - the metadata's Raft log;
+ * - forwarded batches, which later entries about their replicas must not overtake;
+ * - checkpoints and all other entries that are not batches;
+ * - the offset commits of consumer groups;
+ * - all other batches.
+ *
+ * An entry that must follow batches has the rank of those batches.
  */
 
 import type { JournalEntry } from './journal.ts'
@@ -32,7 +39,7 @@ export class JournalQueue {
     for (const fifo of this.#ranks) fifo.clear()
   }
 
-  /** The entry that is next, of the ranks up to `last`. */
+  /** The next entry among the ranks up to `last`. */
   first(last: Rank): JournalEntry | null {
     for (let rank = 0; rank <= last; rank++) {
       const { first } = this.#of(rank as Rank)
@@ -42,8 +49,8 @@ export class JournalQueue {
   }
 
   /**
-   * Takes whole entries of the ranks up to `last`, as many as a group of `bytesMax` holds. `first` is the one that room was made for: it
-   * goes in whatever has come since, and only of it is it known that it fits.
+   * Takes as many whole entries of the ranks up to `last` as fit in a group of `bytesMax`. `first` is the entry for
+   * which space was reserved. It is always included, whatever has been queued since, because only it is known to fit.
    */
   gather(first: JournalEntry | null, bytesMax: number, last: Rank): JournalEntry[] {
     const entries: JournalEntry[] = []
@@ -66,7 +73,7 @@ export class JournalQueue {
 }
 
 class Fifo {
-  /** Nothing is left where taken ones were: they hold their bytes. */
+  /** Slots of taken entries are set to undefined, because a reference would keep their bytes alive. */
   #entries: (JournalEntry | undefined)[] = []
   #from = 0
 

@@ -1,8 +1,8 @@
 /**
- * Reading the journal after a start. Only the exact next group at its exact position counts. Where it is missing, one
- * question decides: does any later group exist? A later group is written only after the sync of the one before, so if one
- * exists, what is missing was durable: corruption, reported and stepped over. If none exists, the missing group is a torn
- * tail, was never acknowledged, and is cut.
+ * Replays the journal at startup. Only the exact next group at its exact position counts. If it is missing, one
+ * question decides: does any later group exist? A group is written only after the previous one is synced. So if a later
+ * group exists, the missing one was durable: that is corruption, which is reported and skipped. If none exists, the
+ * missing group is a torn tail that was never acknowledged, and it is truncated.
  */
 import { isDiskFull, TidelogError } from '../base/errors.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
@@ -24,11 +24,14 @@ import { ReadWindow } from './read-window.ts'
 import { RenewableFile } from './renewable-file.ts'
 import { syncFile } from './whole-file.ts'
 
-/** A backup cannot be restored beside running nodes, and an empty directory would lose what only this one has. */
+/**
+ * In a cluster, a backup cannot be restored beside running nodes, and an empty directory would lose the records that
+ * only this node has.
+ */
 export const withoutJournalAdvice =
   'restore a standalone broker from a backup into another directory; without one, and in a cluster, move the files in journal/ elsewhere and start with --accept-data-loss, which gives up the records and topics that only this journal has'
 
-/** Opens all journal files and puts them in order. `fromSeq`: the oldest life that is still needed. */
+/** Opens all journal files and sorts them. `fromSeq` is the oldest file generation that is still needed. */
 export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: number): Promise<FoundFiles> {
   const slots = (await disk.list(journalFolder)).filter(name => name.endsWith('.journal'))
   const found: JournalFile[] = []
@@ -54,7 +57,7 @@ export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: 
       const { version, fileSeq: seq, fileBytes, salt } = header
       found.push({ version, seq, name, bytes: fileBytes, salt, file, pins: 0, goesWith: 0 })
     } else if (header) spares.push({ name, bytes: header.fileBytes, file })
-    // Never finished: the process that made it ended before the file was synced.
+    // An unfinished file: the process that created it ended before the file was synced.
     else await file.close().then(() => disk.remove(name))
   }
   found.sort((a, b) => a.seq - b.seq)
@@ -62,7 +65,7 @@ export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: 
   return { live, spares, slots, nextSeq: fromSeq + live.length }
 }
 
-/** Every life from `fromSeq` on must be there: a gap means that a file was taken away. */
+/** Every generation from `fromSeq` on must be present. A gap means that a file was removed. */
 function newestRun(found: readonly JournalFile[], fromSeq: number): JournalFile[] {
   found.forEach((file, index) => {
     const expected = fromSeq + index
@@ -77,9 +80,9 @@ function newestRun(found: readonly JournalFile[], fromSeq: number): JournalFile[
 }
 
 /**
- * A file that is needed and cannot be read as it is must not pass for one that was never finished. A file is filled and
- * synced before it gets its first header, and a header is on its way to the disk before the group behind it: so a file that
- * is short, or has a group of a needed life and no header, was damaged.
+ * Throws if a needed file is corrupt, so that it is not mistaken for an unfinished one. A file is filled and synced
+ * before it gets its first header, and a header is written before the group that follows it. So a file is corrupt if it
+ * is too short, or if it has a group of a needed generation but no header.
  */
 async function refuseDamaged(
   file: DiskFile,
@@ -119,14 +122,14 @@ async function readFileHeader(file: DiskFile, name: string) {
 }
 
 /**
- * Writes the last group again in its place and syncs it. It may have come from the page cache alone: a process that was
- * killed before its sync, or that died of a failed one, after which the system takes the pages for clean and no later sync
- * brings them to the disk. Nothing of it may be served before this. While the disk is full, `untilRoom` is waited for.
+ * Rewrites the last group in place and syncs it. None of it may be served before that, because it may exist only in the
+ * page cache. That happens if the previous process was killed before its sync. It also happens after a failed sync,
+ * when the kernel marks the pages clean and no later sync writes them. While the disk is full, waits for `untilRoom`.
  */
 export async function settleLastGroup({ last }: ReplayEnd, untilRoom: (full: unknown) => Promise<void>): Promise<void> {
   if (last === null) return
   const { file, name } = last.file
-  // The file header went out with the first group of its file.
+  // The file header was written together with the file's first group, so rewrite it too.
   const from = last.position === sectorBytes ? 0 : last.position
   const bytes = Buffer.allocUnsafe(last.position + last.bytes - from)
   await file.read(bytes, from)
@@ -145,7 +148,10 @@ export async function settleLastGroup({ last }: ReplayEnd, untilRoom: (full: unk
 export interface ReplayVisitor {
   /** One intact entry, in the order of writing. `body` is a view that is overwritten after the call. */
   entry(header: EntryHeader, body: Buffer, place: { file: JournalFile; position: number; groupSeq: number }): void
-  /** What was durable and is not readable any more. Segments without a later entry may have lost their tail. */
+  /**
+   * Reports groups that were durable but are no longer readable. Segments without a later entry may have lost their
+   * tail.
+   */
   damage(damage: JournalDamage): void
 }
 
@@ -154,9 +160,9 @@ export interface JournalDamage {
   readonly fromGroup: number
   /** The first group after the damage. */
   readonly toGroup: number
-  /** Batches that are lost for certain, and what they held. */
+  /** The batches that are known to be lost, with their segments and offsets. */
   readonly lost: readonly LostBatch[]
-  /** `lost` is all that is lost: every other entry of the damaged group is sound. */
+  /** True if `lost` lists the whole loss, because every other entry of the corrupt group is intact. */
   readonly isComplete: boolean
 }
 
@@ -170,15 +176,15 @@ export interface ReplayEnd {
   readonly position: number
   readonly nextGroupSeq: number
   readonly nextSequence: number
-  /** A group that was begun and not finished was cut. */
+  /** True if an incomplete last group was truncated. */
   readonly torn: boolean
-  /** The last whole group: the only one of which nothing proves that its sync succeeded. */
+  /** The last complete group. It is the only one whose sync is not proven to have succeeded. */
   readonly last: { readonly file: JournalFile; readonly position: number; readonly bytes: number } | null
 }
 
 /**
- * Reads all live files in order. `provenThrough`: groups up to this number are known durable from elsewhere (a checkpoint
- * table), so that losing them is corruption even when nothing follows.
+ * Replays all live files in order. A checkpoint table proves the groups up to `provenThrough` durable, so their loss is
+ * corruption even if no later group exists.
  */
 export async function replayJournal(
   live: readonly JournalFile[],
@@ -221,7 +227,7 @@ class Replay {
     }
   }
 
-  /** Replays one file; returns the position behind its last good group. */
+  /** Replays one file. Returns the position after its last valid group. */
   async #file(index: number, memory: Buffer): Promise<number> {
     const file = this.#live[index] as JournalFile
     const window = new ReadWindow(file.file, file.bytes, memory.length, memory)
@@ -265,14 +271,19 @@ class Replay {
     return true
   }
 
-  /** Proof that this group was durable: a later group, a later file (made only after it), or what a table says. */
+  /**
+   * Searches for proof that this group was durable: a later group, a later file (which was started only after this
+   * group's sync), or the checkpoint table. Returns the next group's number, or null if there is no proof.
+   */
   async #laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> {
     const after = later ?? (await this.#firstGroupAfter(index, header.groupSeq + 1))
     if (after !== null) return after.groupSeq
     return index < this.#live.length - 1 || header.groupSeq <= this.#provenThrough ? header.groupSeq + 1 : null
   }
 
-  /** The next file's first group must be the expected one; if a later one shows up, what lies between is lost. */
+  /**
+   * The next file's first group must be the expected one. If it has a higher number, the groups in between are lost.
+   */
   async #endOfFile(index: number): Promise<void> {
     const next = await this.#firstGroupAfter(index, this.#expected ?? 0)
     if (next !== null) this.#reportGap(this.#live[index] as JournalFile, next.groupSeq)
@@ -290,7 +301,7 @@ class Replay {
   }
 
   #reportGap(file: JournalFile, toGroup: number): void {
-    // Where the oldest file begins with damage, nothing says how many groups there were: one at least.
+    // If the oldest file begins with corruption, the number of lost groups is unknown, so assume one.
     const fromGroup = this.#expected ?? toGroup - 1
     this.#expected = toGroup
     if (fromGroup < toGroup) {

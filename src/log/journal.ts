@@ -1,14 +1,14 @@
 /**
- * The journal: one stream of entries per disk, shared by all partitions, by the metadata's Raft log and by marks. Its promise
- * is the product's: an entry's `durable` runs only after the sync that covers it has returned.
+ * The journal: one write-ahead log per disk, shared by all partitions, the metadata's Raft log and marks. tidelog's
+ * durability guarantee rests on it: an entry's `durable` runs only after the sync that covers it has returned.
  *
- * There is at most one sync in flight: what arrives meanwhile is the next group. Only a busy journal waits longer (`commit-pace.ts`). No group is
- * written before the sync of the one before has returned, so any valid byte of group N+1 proves N durable. When nothing
- * follows, a mark (a group without entries) proves the last one.
+ * At most one sync is in flight, and entries that arrive meanwhile form the next group. Only a busy journal waits
+ * longer (`commit-pace.ts`). No group is written before the sync of the previous one has returned, so any valid byte of
+ * group N+1 proves N durable. When no group follows, a mark (a group without entries) proves the last one.
  *
- * After a failed sync nothing is acknowledged ever again: `onFailure` ends the process. A full disk is no failure, whether the write
- * or the sync says so: the same group is written again, through a new descriptor, and whoever wants to append meanwhile can see
- * `stalled`.
+ * After a failed sync nothing is ever acknowledged again: `onFailure` ends the process. A full disk is not a failure,
+ * whether the write or the sync reports it. The same group is then written again through a new descriptor, and
+ * `stalled` is true meanwhile.
  */
 import { isDiskFull, isPassing, TidelogError } from '../base/errors.ts'
 import { Histogram, latencyBoundsMs } from '../base/histogram.ts'
@@ -33,24 +33,29 @@ import { JournalQueue, type Rank, rankOf, ranks } from './journal-queue.ts'
 import type { RenewableFile } from './renewable-file.ts'
 import { syncFile } from './whole-file.ts'
 
-/** Something to be written. The journal calls back in order: `placed`, then `written`, then `durable`. */
+/** An entry to be written. The journal calls back in order: `placed`, then `written`, then `durable`. */
 export interface JournalEntry {
   readonly kind: EntryKind
   readonly segmentId: number
   readonly base: number
   readonly end: number
   readonly body: Rope
-  /** Somebody relies on it as soon as it is written, before the sync. */
+  /** True if the entry is acknowledged as soon as it is written, before the sync. */
   readonly isEager?: boolean
-  /** Of what is no batch: it must not overtake the batches that were queued before it. */
+  /** For entries other than batches: this entry must not overtake batches that were queued before it. */
   readonly isBehindBatches?: boolean
-  /** Of a batch: what consumer groups promise. It goes before others, and may use a share of the reserve. */
+  /**
+   * For batches: this one holds offset commits of consumer groups. It is written before other batches, and may use a
+   * share of the reserved file.
+   */
   readonly isCommit?: boolean
-  /** Of a batch: a busy journal may wait for more before it writes this one (`commit-pace.ts`). */
+  /** For batches: a busy journal may wait for more batches before it writes this one (`commit-pace.ts`). */
   readonly mayWait?: boolean
-  /** Of a batch that the journal has already: it goes before everything else. */
+  /**
+   * For batches: the journal already has this one and is rewriting it. It is written before all entries except Raft's.
+   */
   readonly isForwarded?: boolean
-  /** The entry's place is known; whoever needs the file kept pins it now. */
+  /** Called when the entry's file is known. An entry that needs the file to be kept pins it now. */
   placed(file: JournalFile): void
   /** The group is written, not yet synced. */
   written(): void
@@ -58,9 +63,9 @@ export interface JournalEntry {
   durable(): void
 }
 
-/** What older files are needed for, to come again where a file begins (`forwarding.ts`). */
+/** Supplies the entries from older files that are rewritten at the start of a new file (`forwarding.ts`). */
 export interface Forwarded {
-  /** So much depends on it that it may have the last spare file. */
+  /** True if forwarding is urgent enough to use the last spare file. */
   readonly isDue: boolean
   begin(): readonly JournalEntry[]
 }
@@ -86,9 +91,9 @@ export interface JournalStats {
 const copyBelowBytes = 2048
 const fullDiskRetryMs = 100
 const waitsPerAsk = 10
-/** Of the last journal file, for what groups commit on a full disk. */
+/** The share of the last journal file that offset commits may use on a full disk. */
 const commitsShare = 0.5
-/** How often a stop tries to store what was acknowledged before its sync. */
+/** How many times a shutdown tries to persist batches that were acknowledged before their sync. */
 const closingAttemptsMax = 20
 const padding = Buffer.alloc(sectorBytes)
 
@@ -110,11 +115,13 @@ export class Journal {
   readonly #room: DiskRoom
   readonly #queue = new JournalQueue()
   readonly #pace: CommitPace | null
-  /** Ends the wait for more batches; null while there is none. */
+  /** Ends the current wait for more batches. Null while the journal is not waiting. */
   #endGathering: (() => void) | null = null
-  /** What commits have taken of the reserve since there was a spare file. */
+  /** Bytes of the reserve that offset commits have used since there last was a spare file. */
   #reserveUsed = 0
-  /** The file of which a sync has covered all that was in it when this process found it. */
+  /**
+   * The file that this process has fully synced at least once, including any bytes that an earlier process left in it.
+   */
   #settled: RenewableFile | null = null
   #file: JournalFile | null
   #position: number
@@ -122,13 +129,13 @@ export class Journal {
   #sequence: number
   /** Every group below this one is synced. */
   #durableBefore: number
-  /** The newest group that a later group, or a mark, has proven. */
+  /** Every group below this number is proven durable by a later group or a mark. */
   #provenBefore: number
   #running: Promise<void> | null = null
   #markTimer: Timer | null = null
   #markWanted = false
   #stalled = false
-  /** Since there was a file. */
+  /** How many times the journal has waited since it last got a file. */
   #waits = 0
   #failed = false
   #closing = false
@@ -141,9 +148,12 @@ export class Journal {
     settings: JournalSettings
     at: JournalPosition
     onFailure: (error: TidelogError) => void
-    /** All entries of a group have been told that they are durable. */
+    /** Called after `durable` has run for all entries of a group. */
     onCommitted?: () => void
-    /** There is no file for the next group: old ones are to be freed, and nobody else may ask for that. Told now and then while it lasts. */
+    /**
+     * Called when there is no file for the next group. Old files must then be freed, and nothing else may trigger that.
+     * Repeated periodically while the shortage lasts.
+     */
     onShort?: () => void
     forwarded?: Forwarded
     room?: DiskRoom
@@ -165,26 +175,26 @@ export class Journal {
     this.#sequence = options.at.sequence
   }
 
-  /** It is busy, and commits at intervals. */
+  /** Whether the journal is busy and commits at intervals. */
   get isPaced(): boolean {
     return this.#pace?.isWaiting === true && this.#running !== null && !this.#stalled
   }
 
-  /** Batches wait for a file: the bound is reached or the disk is full. */
+  /** Whether batches are waiting for a file, because the size limit is reached or the disk is full. */
   get stalled(): boolean {
     return this.#stalled
   }
 
   /**
-   * Whether groups may commit `bytes` more while all other batches wait: of the last file half is theirs, the rest is for metadata and
-   * checkpoints.
+   * Whether consumer groups may commit `bytes` more while all other batches wait. Offset commits may use half of the
+   * last file; the rest is for metadata and checkpoints.
    */
   hasReserve(bytes: number): boolean {
     if (this.#room.isRefused('journal')) return false
     return this.#files.hasSpare || this.#reserveUsed + toSector(bytes) <= this.#settings.fileBytes * commitsShare
   }
 
-  /** Behind the last group that is synced. */
+  /** The position after the last synced group. */
   get end(): Pick<JournalPosition, 'file' | 'position'> {
     return { file: this.#file, position: this.#position }
   }
@@ -194,12 +204,15 @@ export class Journal {
     return this.#groupSeq
   }
 
-  /** Of the newest entry that is written, or is being written. */
+  /** The sequence number of the newest entry that is written or being written. */
   get lastSequence(): number {
     return this.#sequence - 1
   }
 
-  /** Entries from now on have higher numbers than this one: it is remembered elsewhere, though a crash may have taken its entry. */
+  /**
+   * Gives all later entries sequence numbers above `sequence`. That number is recorded outside the journal, although a
+   * crash may have lost its entry.
+   */
   numberBehind(sequence: number): void {
     this.#sequence = Math.max(this.#sequence, sequence + 1)
   }
@@ -209,28 +222,28 @@ export class Journal {
   }
 
   /**
-   * Writes a mark where writing goes on. After a crash this comes first: it overwrites a torn group in its place, which must
-   * not be found again behind groups that went to another file.
+   * Writes a mark at the position where writing continues. After a crash this must come first: it overwrites a torn
+   * group, which must not be found again after later groups have gone to another file.
    */
   async open(): Promise<void> {
     if (this.#file !== null && this.#position + sectorBytes > this.#file.bytes) return
     this.#markWanted = true
     this.#start()
     await this.#running
-    // A file of an older version takes no entries that this one may write.
+    // A file of an older format version cannot hold all entries that this version writes, so treat it as full.
     if (this.#file !== null && this.#file.version < this.#files.version) this.#position = this.#file.bytes
   }
 
-  /** Queues an entry, in its rank (`journal-queue.ts`). */
+  /** Queues an entry according to its rank (`journal-queue.ts`). */
   append(entry: JournalEntry): void {
-    // Whoever comes too late is not answered, as after a failure: it has no acknowledgement to wait for.
+    // After a failure or during close, the entry is dropped without callbacks, so it is never acknowledged.
     if (this.#failed || this.#closing) return
     this.#queue.push(entry)
     if (this.#pace !== null) this.#tellPace(this.#pace, entry)
     this.#start()
   }
 
-  /** There may be a file now where there was none. */
+  /** Called when a spare file may have become available. */
   onRoom(): void {
     this.#wake?.()
   }
@@ -243,7 +256,7 @@ export class Journal {
     this.#wake?.()
     this.#endGathering?.()
     await this.#running
-    // A descriptor that has told of a full disk is not used again.
+    // Skip the mark on a full disk, because a descriptor that has reported a full disk is not used again.
     if (!this.#failed && !this.#room.isRefused('journal') && this.#provenBefore < this.#durableBefore) {
       this.#markWanted = true
       await this.#run()
@@ -258,7 +271,7 @@ export class Journal {
     this.#running = this.#run().finally(() => {
       this.#running = null
       if (this.#failed) return
-      // What was queued between the last look and now.
+      // Entries may have been queued since the loop's last check.
       if (this.#queue.length > 0 && !this.#closing) this.#start()
       else this.#scheduleMark()
     })
@@ -266,7 +279,8 @@ export class Journal {
 
   async #run(): Promise<void> {
     try {
-      // The other batches of the same request, or of the same read from another node, join the first one.
+      // Yield once, so that the other batches of the same request, or of the same read from another node, join the
+      // first one.
       if (this.#pace !== null) await null
       while ((this.#queue.length > 0 || this.#markWanted) && !this.#failed) {
         const waitMs = this.#closing ? 0 : (this.#pace?.waitMs() ?? 0)
@@ -278,7 +292,7 @@ export class Journal {
     }
   }
 
-  /** A checkpoint neither begins a wait nor ends one. */
+  /** Reports a queued entry to the commit pace. A checkpoint neither starts a wait nor ends one. */
   #tellPace(pace: CommitPace, entry: JournalEntry): void {
     if (entry.mayWait === true && entry.isEager !== true) pace.noteBatch(entry.end - entry.base, entry.body.length)
     else if (entry.kind !== entryKinds.checkpoint) pace.noteUrgent()
@@ -329,13 +343,19 @@ export class Journal {
     this.#onCommitted()
   }
 
-  /** Without a spare file, what is left of the last one is a reserve: the batches of producers wait. */
+  /**
+   * The last rank that may be written now. Without a spare file, the rest of the last file is a reserve, and producers'
+   * batches wait.
+   */
   #lastRank(): Rank {
     if (this.#files.hasSpare) return ranks.batches
     return this.#reserveUsed < this.#settings.fileBytes * commitsShare ? ranks.commits : ranks.vital
   }
 
-  /** Makes sure that the current file takes a group of `bytes`; false when it must be asked again later. */
+  /**
+   * Ensures that the current file has space for a group of `bytes`. Returns false if the caller must pick its first
+   * entry and try again.
+   */
   async #haveFile(bytes: number, critical: boolean): Promise<boolean> {
     if (this.#file !== null && this.#position + toSector(bytes) <= this.#file.bytes) return true
     const isOrdinary = this.#files.fitsOrdinary(toSector(bytes))
@@ -352,18 +372,19 @@ export class Journal {
     this.#file = next
     this.#waits = 0
     this.#position = sectorBytes
-    // A file that is live has a group: what comes first has to fit.
+    // Every live file must contain a group, so forward only into a full-size file, in which the first forwarded entry
+    // is sure to fit.
     const forwarded = next.bytes === this.#settings.fileBytes ? this.#forwarded.begin() : []
     for (const entry of forwarded) this.#queue.push(entry)
     return forwarded.length === 0
   }
 
-  /** Asked now and then: each batch that comes meanwhile leads here. */
+  /** Checks only every few waits, because every batch that arrives during a stall leads here. */
   #mayTakeLast(): boolean {
     return this.#waits % waitsPerAsk === 0 && this.#forwarded.isDue
   }
 
-  /** Waits until there may be a file, or something has come that may use the reserve. */
+  /** Waits until a file may be available, or until an entry arrives that may use the reserve. */
   async #wait(critical: boolean): Promise<void> {
     if (this.#closing) return this.#giveUp()
     this.#files.prepare()
@@ -381,7 +402,7 @@ export class Journal {
     this.#stalled = false
   }
 
-  /** Closing while there is no room: what could not be written was never acknowledged. */
+  /** Drops the queue when the journal closes without free space. The dropped entries were never acknowledged. */
   #giveUp(): void {
     this.#queue.clear()
     this.#markWanted = false
@@ -448,7 +469,10 @@ export class Journal {
     return { chunks, bytes: padded }
   }
 
-  /** Brings a group to the disk, however long that is full. False when it still is and the journal is being closed. */
+  /**
+   * Writes and syncs a group, and retries for as long as the disk is full. Returns false if the disk is still full when
+   * the journal closes.
+   */
   async #store(
     { file, name }: JournalFile,
     chunks: readonly Buffer[],
@@ -475,7 +499,7 @@ export class Journal {
         this.#room.refuse('journal', error)
       }
       if (this.#closing) {
-        // Nobody relies on what was never acknowledged.
+        // The group may be dropped unless some of it was already acknowledged.
         const isRelied = isWritten && entries.some(entry => entry.isEager)
         if (!isRelied) {
           this.#giveUp()
@@ -488,7 +512,7 @@ export class Journal {
     }
   }
 
-  /** Writes and syncs: in one call, unless somebody waits for the moment in between. */
+  /** Writes and syncs. Uses one system call, unless an entry must be notified between the write and the sync. */
   async #write(
     file: RenewableFile,
     name: string,
@@ -502,7 +526,7 @@ export class Journal {
       await file.write(chunks, position)
       onWritten?.()
       await syncFile(file, name)
-      // That covers what another process may have left unsynced in the file.
+      // That sync also covered any bytes that an earlier process left unsynced in the file.
       this.#settled = file
     }
     this.stats.syncMs.record(this.#clock.monotonicMs() - beganMs)

@@ -1,24 +1,25 @@
 /**
- * One budget of memory per process for message bytes: what is not flushed yet, then what is recent. A large batch stays in the
- * memory that it arrived in, others are copied into slabs; both are used again and again: so the budget is charged with what is
- * really held, and the garbage collector, which is slow to notice large buffers, has nothing to do with it.
+ * The log cache: one memory budget per process for record batches, first the unflushed ones and then recent ones. A
+ * large batch stays in the buffer in which it arrived, and others are copied into slabs. Both kinds of memory are
+ * reused. The budget thus counts the memory that is really held, and does not depend on the garbage collector, which is
+ * slow to free large buffers.
  *
- * Bound: `bytesMax`, in slabs. Flushed batches make room, the longest flushed first, and what is kept beside their bytes
- * counts there, too; unflushed ones never leave. When those alone fill the budget, `makeRoom` says no and appends wait for the
- * flusher.
+ * Limit: `bytesMax`, counted in whole slabs. Flushed batches are evicted to make space, starting with those flushed
+ * first, and their bookkeeping overhead counts toward eviction too. Unflushed batches are never evicted. When they
+ * alone fill the budget, `makeRoom` returns false and appends wait for the flusher.
  */
 import { freeMemory, type PooledBuffer, pooledUnder, wipedByte } from '../base/buffer-pool.ts'
 import { invariant } from '../base/invariant.ts'
 import { type Rope, ropeFrom } from '../base/rope.ts'
 
-/** A stretch of memory that batches share. */
+/** A buffer that several batches share. */
 export interface Slab {
   readonly bytes: Buffer
-  /** Batches in it that are still kept. */
+  /** How many cached batches it holds. */
   batches: number
-  /** Reads whose bytes somebody may still look at. */
+  /** How many reads may still be using its bytes. */
   readers: number
-  /** What becomes of it when nothing is in it and the last reader has gone. */
+  /** Recycles the slab. Set when it holds no batch but still has readers, and called when the last reader is done. */
   onUnread: (() => void) | null
 }
 
@@ -27,7 +28,7 @@ export interface CachedBytes {
   readonly slabs: readonly Slab[]
 }
 
-/** A batch that may be let go once its segment file has it. */
+/** A batch that may be evicted once its segment file has it. */
 export interface Evictable {
   readonly cached: CachedBytes
   /** Forgets the batch; its owner reads it from the segment file from now on. */
@@ -37,19 +38,30 @@ export interface Evictable {
 const slabBytesMax = 1 << 20
 const slabBytesMin = 4096
 const slabsMin = 64
-/** Short batches fill slabs of their own: they are often the thin runs that stay longest, and would keep others' slabs. */
+/**
+ * Batches up to this size get separate slabs. They often belong to low-traffic partitions and stay longest, so they
+ * would keep shared slabs alive.
+ */
 const shortBatchBytes = 16 * 1024
-/** What is kept of a batch besides its bytes (header, ropes, places), measured; of short ones that is most. */
+/**
+ * The measured memory overhead of a batch besides its bytes (header, ropes, positions). For short batches it exceeds
+ * the payload.
+ */
 const batchOverheadBytes = 640
-/** The share of the budget that this may take: the collector looks at each such object, again and again. */
+/**
+ * The share of the budget that this overhead may take. The garbage collector scans each of these objects repeatedly.
+ */
 const overheadShareMax = 1 / 8
-/** Flushed batches go when the cache is this full, so that new ones need not wait for an eviction. */
+/** Flushed batches are evicted above this fill level, so that new batches need not wait for an eviction. */
 const evictAbove = 0.75
 
-/** A batch that fills this much of the memory that it arrived in stays there; of any other too much would be kept beside it. */
+/**
+ * A batch stays in the buffer in which it arrived if it fills at least this share of it. Otherwise too much memory
+ * would be held unused.
+ */
 const keptShareMin = 0.75
 
-/** Where the next batch of a kind goes. */
+/** The slab and position at which the next short, or long, batch is stored. */
 interface Filling {
   slab: Slab | null
   at: number
@@ -61,10 +73,10 @@ export class LogCache {
   readonly #wipes: boolean
   readonly #short: Filling = { slab: null, at: 0 }
   readonly #long: Filling = { slab: null, at: 0 }
-  /** Memory of requests whose batches stay in it. */
+  /** Request buffers that the cache holds because batches stay in them. */
   readonly #arrived = new Map<PooledBuffer, Slab>()
   #arrivedBytes = 0
-  /** Slabs that nothing is in; with all that is in use never more than the budget. */
+  /** Empty slabs. Together with the memory in use, they never exceed the budget. */
   #free: Slab[] = []
   #slabsInUse = 0
   #batches = 0
@@ -72,14 +84,14 @@ export class LogCache {
   #flushed: (Evictable | undefined)[] = []
   #flushedFrom = 0
 
-  /** `wipes`: overwrites memory before it is used again, so that a test sees who still looks at it. */
+  /** `wipes` overwrites memory before it is reused, so that tests detect a use after release. */
   constructor(bytesMax: number, wipes = false) {
     this.#bytesMax = bytesMax
     this.#wipes = wipes
     this.#slabBytes = Math.min(slabBytesMax, Math.max(slabBytesMin, Math.floor(bytesMax / slabsMin / 4096) * 4096))
   }
 
-  /** What is held, in whole slabs. */
+  /** The memory in use, in whole slabs. */
   get bytes(): number {
     return this.#slabsInUse * this.#slabBytes + this.#arrivedBytes
   }
@@ -92,13 +104,16 @@ export class LogCache {
     return this.#unflushedBytes
   }
 
-  /** Whether a batch of `bytes` may come in; recent ones make room for it. One larger than the budget is admitted alone. */
+  /**
+   * Evicts flushed batches to make space for a batch of `bytes`, and returns whether it may be admitted. A batch larger
+   * than the budget is admitted when nothing else is unflushed.
+   */
   makeRoom(bytes: number): boolean {
     this.#trim(this.#bytesMax - bytes)
     return this.#unflushedBytes === 0 || this.bytes + bytes <= this.#bytesMax
   }
 
-  /** How full of what cannot be let go the cache is, 0 to 1 and above. */
+  /** The share of the budget taken by batches that cannot be evicted. Normally 0 to 1, but it can exceed 1. */
   get pressure(): number {
     const isAllUnflushed = this.#flushedFrom === this.#flushed.length
     return (
@@ -107,7 +122,10 @@ export class LogCache {
     )
   }
 
-  /** Keeps a batch: where it arrived if that memory is a pool's and the batch fills it, else a copy. */
+  /**
+   * Caches a batch. It stays in the buffer in which it arrived if that buffer is pooled and the batch nearly fills it.
+   * Otherwise it is copied.
+   */
   admit(rope: Rope): CachedBytes {
     const cached = this.#keep(rope) ?? this.#copy(rope)
     this.#batches++
@@ -163,7 +181,8 @@ export class LogCache {
         }
       }
       slab.batches++
-      // As literals, for nearly all have one: an array that was pushed to has room for sixteen more.
+      // Use array literals, because nearly every batch has one slab, and a push onto an empty array allocates sixteen
+      // more slots.
       if (slabs === null) slabs = [slab]
       else slabs.push(slab)
       if (chunks === null) chunks = [target]
@@ -174,7 +193,7 @@ export class LogCache {
     return { rope: ropeFrom(chunks ?? []), slabs: slabs ?? [] }
   }
 
-  /** The batch is in its segment file, synced: it is only kept because it is recent. */
+  /** Called when the batch is in its segment file and synced. From then on it may be evicted. */
   flushed(batch: Evictable): void {
     this.#unflushedBytes -= batch.cached.rope.length
     invariant(this.#unflushedBytes >= 0, 'no batch is flushed twice')
@@ -182,7 +201,7 @@ export class LogCache {
     this.#trim()
   }
 
-  /** A batch that was never flushed is given up (its segment is deleted). */
+  /** Releases a batch that was never flushed, as when its segment is deleted. */
   dropUnflushed(cached: CachedBytes): void {
     this.#unflushedBytes -= cached.rope.length
     this.#release(cached)
@@ -206,7 +225,10 @@ export class LogCache {
     }
   }
 
-  /** The slab that is being filled, or the next one. A batch that fits into one slab is not cut for the last few bytes. */
+  /**
+   * Returns the slab that is being filled, or starts the next one. A batch that fits in one slab is not split just to
+   * use a slab's last few bytes.
+   */
   #slabFor(filling: Filling, bytes: number): Slab {
     const room = this.#slabBytes - filling.at
     const isWorthCutting = room >= this.#slabBytes / 8 && bytes > this.#slabBytes / 8
@@ -255,13 +277,15 @@ export class LogCache {
   }
 }
 
-/** Memory that somebody still reads from is used again when he is done, and left to the garbage collector if he never says so. */
+/**
+ * Runs `use` once the slab has no readers. If a reader never releases the slab, it is left to the garbage collector.
+ */
 function whenUnread(slab: Slab, use: () => void): void {
   if (slab.readers === 0) use()
   else slab.onUnread = use
 }
 
-/** Notes that bytes of these slabs are handed to a reader, who calls the returned function once it is done with them. */
+/** Registers a reader of these slabs. The reader calls the returned function once, when it is done with the bytes. */
 export function lend(slabs: readonly Slab[]): () => void {
   for (const slab of slabs) slab.readers++
   let isLent = true

@@ -1,7 +1,7 @@
 /**
- * All that the partitions of one disk share: the journal, the cache, the flusher, the descriptors, and the checkpoint table
- * that lets journal files go. Opening it reads the journal once; what it found is kept until each partition has taken its
- * part (`PartitionLog.recover`).
+ * Everything that the partitions of one disk share: the journal, the log cache, the flusher, the open files, and the
+ * checkpoint table that allows journal files to be freed. Opening the store replays the journal once. The results are
+ * kept until each partition has taken its part (`PartitionLog.recover`).
  */
 import { BufferPool } from '../base/buffer-pool.ts'
 import { isDiskFull, systemCode, TidelogError } from '../base/errors.ts'
@@ -54,23 +54,23 @@ export interface LogStoreSettings {
   readonly journal: JournalSettings
   readonly cacheBytes: number
   readonly flush: FlushSettings
-  /** Of large runs that go straight to their files; null, or left out, for none. */
+  /** Settings for large batches that bypass the journal. Null or absent disables the bypass. */
   readonly straight?: StraightSettings | null
   readonly openFilesMax: number
   readonly acceptDataLoss: boolean
-  /** Overwrites memory that readers gave back, so that one who still looks at it is found out. For tests and simulations. */
+  /** Overwrites memory that readers have released, to expose a use after release. For tests and simulations. */
   readonly wipesMemory?: boolean
-  /** Records may be left in their files for a reader from so many bytes on. */
+  /** The minimum size of a read that may be sent directly from the segment file. */
   readonly lentBytesMin?: number
-  /** Left out for none. */
+  /** Absent disables read-ahead. */
   readonly readAhead?: ReadAheadSettings | undefined
 }
 
-/** What happens in the log that a person should hear of. */
+/** Events of the log store that are reported to the operator. */
 export type LogEvent =
   | { readonly event: 'recovered'; readonly groups: number; readonly batches: number; readonly torn: boolean }
   | { readonly event: 'damage'; readonly what: string }
-  /** For other reasons than a full disk. */
+  /** The flusher is blocked for a reason other than a full disk. */
   | { readonly event: 'blocked'; readonly why: string }
   | { readonly event: 'unblocked' }
   | { readonly event: 'disk full'; readonly why: string; readonly isStart: boolean }
@@ -79,11 +79,14 @@ export type LogEvent =
 
 export interface LogStoreHooks {
   readonly report: (event: LogEvent) => void
-  /** The disk cannot be trusted any more; the process must stop. */
+  /** Stops the process, because the disk can no longer be trusted. */
   readonly fail: (error: TidelogError) => void
   /** Saves the metadata so that the journal no longer needs the entries of its Raft log. */
   readonly saveMetadata: () => Promise<void>
-  /** Which of the node's lives this is, as its identity has it durably; 0 before, and where nobody counts. */
+  /**
+   * The node's current incarnation, once its identity file has it durably. 0 before that, or if incarnations are not
+   * counted.
+   */
   readonly boot?: () => number
 }
 
@@ -93,34 +96,40 @@ export interface LogIo {
   readonly random: Random
 }
 
-/** A copy that the journal or the checkpoint table speaks of. */
+/** A replica that the journal or the checkpoint table records. */
 export interface FoundCopy extends CopyFacts {
   readonly id: SegmentId
   readonly base: Offset
 }
 
-/** An entry of the metadata's Raft log or its term and vote, in order. */
+/**
+ * A journal entry that recovery found: an entry of the metadata's Raft log, or Raft's term and vote. They are kept in
+ * journal order.
+ */
 export interface FoundRaft {
   readonly kind: typeof entryKinds.raftEntry | typeof entryKinds.raftState
   readonly body: Buffer
   readonly file: JournalFile
-  /** Its number among all entries of the journal. */
+  /** Its sequence number among all entries of the journal. */
   readonly sequence: number
 }
 
-/** The share of the journal's bound beyond which the oldest file is flushed free. */
+/** The journal's target size, as a share of its limit. Beyond it, the flusher works to free the oldest file. */
 const longJournalShare = 0.25
-/** Here the flusher rests no more. */
+/** At this share of the limit, the flusher stops pausing. */
 const fullJournalShare = 0.75
-/** What groups commit may hold so much memory when others have to wait for it. */
+/** The share of the log cache that offset commits may use while other appends wait for memory. */
 const commitsShare = 1 / 16
-/** How long a start waits before it asks a full disk again. */
+/** How long a starting node waits before it retries a write on a full disk. */
 const roomRetryMs = 250
-/** Files freed at once, so that a table is not written for each. */
+/** The minimum number of files to free at once, so that a checkpoint table is not written for each. */
 const trimFilesMin = 2
-/** Memory for reads that is kept for the next ones; of a small cache a share. */
+/**
+ * The limit on idle read buffers that are kept for reuse. With a small log cache, a share of the cache's size applies
+ * instead.
+ */
 const idleReadBytesMax = 16 << 20
-/** The same for short batches that a start meets in the journal. */
+/** The limit on short batches that are cached during journal replay. It also shrinks with a small log cache. */
 const replayCacheBytesMax = 32 << 20
 
 export class LogStore {
@@ -137,19 +146,19 @@ export class LogStore {
   readonly flusher: Flusher
   readonly straight: StraightRuns
   readonly raft: FoundRaft[] = []
-  /** Copies that were given up, and have files yet. */
+  /** Dropped replicas whose files are not deleted yet. */
   readonly dropped = new Set<DropNote>()
   /** What was appended since the start. */
   readonly appended = { records: 0, bytes: 0 }
-  /** What readers got out of memory, and out of segment files. */
+  /** Counts reads served from memory (hits) and from segment files (misses). */
   readonly reads = { hits: 0, hitBytes: 0, misses: 0, missBytes: 0, remoteBytes: 0 }
-  /** Runs when all that a group of the journal made durable has been told to those who wrote it. */
+  /** Called after all entries of a journal group have been notified that they are durable. */
   onCommitted: (() => void) | null = null
-  /** Stretches of the journal that are lost and of which nobody can say what was in them. */
+  /** The number of lost ranges of the journal whose contents are unknown. */
   damage = 0
-  /** There was none: the directory is new, or somebody deleted it. */
+  /** True if recovery found no journal files: the data directory is new, or the journal was deleted. */
   #isJournalGone = false
-  /** Entries of Raft's may be among what is lost, and none came after it that would show a gap. */
+  /** True if Raft entries may be among the lost ones, and no later Raft entry exists that would reveal the gap. */
   raftMayBeDamaged = false
   readonly #forwarding: Forwarding
   readonly roomWatch: RoomWatch
@@ -178,7 +187,7 @@ export class LogStore {
       identity,
       settings: settings.journal,
       onRoom: () => this.#journal?.onRoom(),
-      // Where only metadata is written nothing else would make the journal shorter.
+      // If only metadata is written, nothing else would trigger the trimming of the journal.
       onTaken: () => this.flusher.kick(),
       onFailure: error => this.#fail(error),
       room: this.room,
@@ -233,21 +242,22 @@ export class LogStore {
     try {
       await store.#recover(identity)
     } catch (error) {
-      // A program that embeds the broker goes on, and must not be left with open files.
+      // A program that embeds the broker keeps running, and must not be left with open files.
       await Promise.allSettled([store.files.close(), store.descriptors.close()])
       throw error
     }
     return store
   }
 
-  /** Something may be missing in the journal, and nobody can say what. */
+  /** Whether entries may be missing from the journal, without any record of which. */
   get isJournalDamaged(): boolean {
     return this.#isJournalGone || this.damage > 0
   }
 
   /**
-   * A cluster node has lost its whole journal. It goes on as a new disk or as a backup, so its open replicas promise nothing and may be
-   * shorter. With a hole at the end they would count as corrupt, and none of their records could be recovered.
+   * Whether this cluster node has lost its whole journal. It then continues as a new disk or as a backup, so its open
+   * replicas guarantee nothing and simply end where their files end. With a hole at the end they would count as
+   * corrupt, and none of their records could be recovered.
    */
   get endsWithFiles(): boolean {
     return this.#isJournalGone && this.statesCopies
@@ -258,19 +268,19 @@ export class LogStore {
     return this.#journal
   }
 
-  /** The journal says which copies this disk holds; of a node by itself the metadata does. */
+  /** Whether the journal records which replicas this disk holds. A standalone broker uses the metadata instead. */
   get statesCopies(): boolean {
     return this.settings.journal.statesCopies === true
   }
 
-  /** Copies without a seal file, as the disk knows them. Nobody has taken them yet. */
+  /** The replicas without a seal file that recovery found on disk and that no partition has taken yet. */
   foundCopies(): FoundCopy[] {
     const copies: FoundCopy[] = []
     for (const [id, { facts, base }] of this.#found) if (facts !== null) copies.push({ ...facts, id, base })
     return copies
   }
 
-  /** What recovery found of a segment; taken once. */
+  /** Returns what recovery found about a segment, and forgets it. */
   takeFound(id: SegmentId): FoundSegment {
     const found = this.#found.get(id) ?? newFound()
     this.#found.delete(id)
@@ -278,7 +288,7 @@ export class LogStore {
     return found
   }
 
-  /** For a backup; all in this turn. */
+  /** Lists the files for a backup, all in one event loop iteration. */
   filesNow(): FileNow[] {
     return [...journalNow(this.files.live, this.journal.end), ...[...this.#partitions].flatMap(log => log.filesNow())]
   }
@@ -293,8 +303,9 @@ export class LogStore {
   }
 
   /**
-   * Whether a batch of `bytes` may come in now. If not, the flusher is told to hurry; `onRoom` says when to ask again. What groups commit
-   * comes in even then: it may hold a sixteenth of the cache's budget more, and half of the journal's last file.
+   * Whether a batch of `bytes` can be accepted now. If not, the flusher is sped up, and `onRoom` signals when to try
+   * again. Offset commits are accepted even then: they may use an extra sixteenth of the cache's budget, and half of
+   * the journal's last file.
    */
   hasRoom(bytes: number, isCommit = false): boolean {
     const hasMemory = this.hasMemory(bytes)
@@ -306,25 +317,28 @@ export class LogStore {
     return held <= this.settings.cacheBytes * commitsShare
   }
 
-  /** The same for what another node sends: to wait for the journal's next file takes less time than to send that again. */
+  /**
+   * Like `hasRoom`, but checks only memory. Used for batches from another node, because waiting for the next journal
+   * file is faster than having them sent again.
+   */
   hasMemory(bytes: number): boolean {
     const hasIt = this.cache.makeRoom(bytes)
     if (!hasIt) this.flusher.hurry()
     return hasIt
   }
 
-  /** No use in waiting for room: the disk is full. */
+  /** Whether the disk is full, so that waiting for space is pointless. */
   get isDiskFull(): boolean {
     return this.flusher.blocked || (this.journal.stalled && this.files.diskFull)
   }
 
-  /** Calls back when there may be room again. */
+  /** Calls `waiter` whenever space may have become available. Returns a function that unsubscribes it. */
   onRoom(waiter: () => void): () => void {
     this.#roomWaiters.add(waiter)
     return () => this.#roomWaiters.delete(waiter)
   }
 
-  /** A batch's bytes, where they are at hand. */
+  /** Returns a recovered batch's bytes from the replay cache, or null if they are not cached. */
   keptFound({ keptAt, length }: FoundBatch): Rope | null {
     const bytes = this.#replayCache.get(keptAt, length)
     return bytes === null ? null : { chunks: [bytes], length }
@@ -338,7 +352,7 @@ export class LogStore {
     return { chunks: [bytes], length: bytes.length }
   }
 
-  /** Every partition has taken its part; what is left belongs to segments that were deleted. */
+  /** Called when every partition has taken its part. Whatever is left belongs to deleted segments. */
   endRecovery(): void {
     for (const id of [...this.#found.keys()]) this.discardFound(id)
     this.#replayCache.forget()
@@ -347,22 +361,25 @@ export class LogStore {
     this.roomWatch.start()
   }
 
-  /** From here on the disk itself says which copies it holds; before, only the metadata of a node by itself did. */
+  /**
+   * Records all replicas in a checkpoint table. From then on the disk itself lists its replicas; before, only the
+   * standalone broker's metadata did.
+   */
   async adoptCopies(): Promise<void> {
     await this.whenRoom(() => this.#saveTable(0))
   }
 
-  /** Whether a copy was given up and its files may still be there. */
+  /** Whether the segment's replica was dropped and its files may still exist. */
   wasDropped(id: SegmentId): boolean {
     return this.#found.get(id)?.dropped != null
   }
 
-  /** The same where another copy has begun since. */
+  /** Like `wasDropped`, but only if a new replica of the segment was opened after the drop. */
   hasFormer(id: SegmentId): boolean {
     return this.wasDropped(id) && this.#found.get(id)?.facts !== null
   }
 
-  /** Lets go of what the journal has of a segment that is not needed any more; false when there was nothing. */
+  /** Releases the journal entries of a segment that is no longer needed. Returns false if there were none. */
   discardFound(id: SegmentId): boolean {
     const { progress, batches, dropped } = this.takeFound(id)
     for (const batch of batches) batch.file.pins--
@@ -370,7 +387,7 @@ export class LogStore {
     return progress !== null || batches.length > 0
   }
 
-  /** What is in flight becomes durable; then everything is closed. */
+  /** Makes the writes in flight durable, and then closes all files. */
   async close(): Promise<void> {
     this.roomWatch.stop()
     this.readAhead?.close()
@@ -382,7 +399,7 @@ export class LogStore {
     await this.descriptors.close()
   }
 
-  /** For what a start cannot do without: tried again until the disk has room for it. */
+  /** Runs a task that a starting node cannot do without, and retries it for as long as the disk is full. */
   async whenRoom<T>(task: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
@@ -427,13 +444,13 @@ export class LogStore {
     }
     let end: ReplayEnd
     try {
-      // A name that a killed process left may not be durable yet, and what goes into the file from now on must be.
+      // A killed process may have left a file name unsynced. It must be durable before new entries go into that file.
       await this.whenRoom(() => syncFolder(disk, journalFolder))
       end = await this.#replay(found.live, table?.durableThrough ?? 0)
       await settleLastGroup(end, full => this.#untilRoom(full))
       this.room.give('start')
     } finally {
-      // Also after an error, so that they are closed.
+      // Adopt the files after an error too, so that they get closed.
       this.files.adopt(found)
     }
     await this.files.start()
@@ -544,12 +561,13 @@ export class LogStore {
     })
   }
 
-  /** `isNews`: written after the checkpoint table. */
+  /** `isNews` is true if the entry was written after the checkpoint table. */
   #foundCheckpoint(header: EntryHeader, body: Buffer, isNews: boolean): void {
     const entry = decodeSound(checkpointEntry, body, 'a checkpoint entry of the journal')
     this.#foundOf(header.segmentId as SegmentId, found => {
       found.damageSeen = this.damage
-      // Its file was made after those of the copy before it had gone.
+      // A checkpoint means that the new replica has a file, which was created only after the dropped replica's files
+      // were deleted.
       if (found.dropped !== null) found.dropped.file.pins--
       found.dropped = null
       found.held = toHeld(entry, found.held)
@@ -559,7 +577,7 @@ export class LogStore {
         found.producersInTable = toProducers(entry.producers)
         found.producersSince = []
       }
-      // One that goes no further may still tell what became of the segment: a loss that was accepted, a file that was cut.
+      // A newer entry with the same `flushedEnd` still counts: it may record an accepted loss or a truncated file.
       if (entry.flushedEnd < known || (entry.flushedEnd === known && !isNews)) return
       const progress = toProgress(entry)
       if (entry.flushedEnd > known) found.points = [...found.points, pointOf(progress)]
@@ -594,9 +612,9 @@ export class LogStore {
     return this.files.surplus(this.settings.journal.bytesMax * longJournalShare - moreBytes, freed)
   }
 
-  /** Frees journal files at the old end, once a table that does without them is durable. */
+  /** Frees the oldest journal files, after saving a checkpoint table that makes them obsolete. */
   async #trim(): Promise<boolean> {
-    // A table written now would leave out what partitions have not taken yet.
+    // A table written during recovery would omit the segments that partitions have not taken yet.
     if (!this.#isRecovered) return false
     if (this.files.freeable() === 0 && this.#isJournalLong() && !this.#oldestIsHeldByBatches())
       await this.hooks.saveMetadata()
@@ -607,7 +625,7 @@ export class LogStore {
     return true
   }
 
-  /** The journal is read from behind its `count` oldest files on. */
+  /** Saves a checkpoint table after which replay skips the `count` oldest journal files. */
   async #saveTable(count: number): Promise<void> {
     await saveCheckpointTable(this.io.disk, ++this.#tableNumber, {
       fromFileSeq: this.files.live[count]?.seq ?? 0,
@@ -656,7 +674,7 @@ export class LogStore {
   }
 }
 
-/** What the system said, for people: it has no name for a quota. */
+/** Words the system's error for the operator. The system has no readable message for an exceeded quota. */
 function whyFull(full: unknown): string {
   const said = full instanceof TidelogError ? full.cause : full
   if (systemCode(said) === 'EDQUOT') return 'its quota is used up'

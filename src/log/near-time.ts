@@ -1,6 +1,7 @@
 /**
- * Finds the batch border before a time with few bytes read. After a restart the index of an open segment has only the points of its
- * checkpoint, megabytes apart. The headers between them are then walked once, and the index keeps what the walk finds.
+ * Finds the batch boundary before a timestamp while reading few bytes. After a restart, the index of an open segment
+ * has only the points from its checkpoint, which are megabytes apart. The batch headers between them are then scanned
+ * once, and the points found are added to the index.
  */
 import type { Offset, Position } from '../base/ids.ts'
 import { batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
@@ -11,22 +12,27 @@ import type { SegmentCopy } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
 
 const windowBytes = 64 * 1024
-/** Behind a batch of this size, the next header is read alone. */
+/** After a batch of this size or more, only the next header is read instead of a whole window. */
 const largeBatchBytes = 4 * 1024
 const pointBytes = 16 * 1024
 
-/** No batch before the point states a time that late. The caller holds the copy. */
+/**
+ * Returns an index point such that no earlier batch has a timestamp of `timestampMs` or later. The caller must keep the
+ * replica's files from being deleted.
+ */
 export async function pointNearTime(log: PartitionLog, copy: SegmentCopy, timestampMs: number): Promise<IndexPoint> {
   const start = await copy.pointBeforeTime(timestampMs)
   const point = await walkGap(log, copy, start, timestampMs)
-  // A reader that goes backward from there needs points in the gap before.
+  // A reader that goes backward from this point also needs points in the preceding gap.
   if (copy.index !== null && start.position > 0 && point.position - start.position < windowBytes) {
     await walkGap(log, copy, copy.index.atOffset((start.offset - 1) as Offset), Number.POSITIVE_INFINITY)
   }
   return point
 }
 
-/** From a point up to the first batch of that time, or to the last before the next point. */
+/**
+ * Scans from `start` to the first batch that reaches `timestampMs`, or to the last batch before the next index point.
+ */
 async function walkGap(log: PartitionLog, copy: SegmentCopy, start: IndexPoint, timestampMs: number) {
   let point = start
   const end = Math.min(copy.index?.behind(point.position)?.position ?? copy.bytes, copy.progress.flushedBytes)
@@ -37,7 +43,8 @@ async function walkGap(log: PartitionLog, copy: SegmentCopy, start: IndexPoint, 
     for (let window = narrow, noted = point.position; ; ) {
       const bytes = await window.load(point.position, batchHeaderBytes)
       const header = bytes === null ? null : readBatchHeader(bytes)
-      // A header that does not follow the last one ends the walk, and the length that led to it is not believed.
+      // A header that does not continue the previous batch ends the scan. The batch length that led to it is not
+      // trusted.
       if (header?.baseOffset !== point.offset || header.magic !== 2) {
         point = found.at(-1) ?? start
         return

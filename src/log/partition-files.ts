@@ -1,6 +1,7 @@
 /**
- * The files of one partition: made when the first run of a copy is flushed, sealed when it is complete, removed when nobody
- * needs them. Each name is durable before anything relies on what is in the file.
+ * Manages the files of one partition. A replica's file is created at its first flush, gets a seal file when the replica
+ * is complete, and is removed when no longer needed. Each file name is durable before anything relies on the file's
+ * contents.
  */
 
 import { systemCode } from '../base/errors.ts'
@@ -20,7 +21,7 @@ import type { SegmentCopy } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 
-/** Coarse stretches of an index longer than this are filled before a copy is sealed. */
+/** Gaps in an index that are longer than this are filled before the replica's seal file is written. */
 const sparseGapBytes = 64 * 1024
 
 export class PartitionFiles {
@@ -28,7 +29,10 @@ export class PartitionFiles {
   readonly #folder: string
   readonly #indexIntervalBytes: () => number
   #folderIsDurable = false
-  /** Work on files that are no copy's, by the path of their log. A copy may begin under the same name meanwhile. */
+  /**
+   * Pending work on files that belong to no current replica, by segment file path. A new replica may be opened under
+   * the same name meanwhile.
+   */
   readonly #busy = new Map<string, Promise<unknown>>()
 
   constructor(store: LogStore, folder: string, indexIntervalBytes: () => number) {
@@ -37,16 +41,21 @@ export class PartitionFiles {
     this.#indexIntervalBytes = indexIntervalBytes
   }
 
-  /** Puts a run behind what the copy's file has, synced. With a `pace` long runs go in pieces, with a rest after each. */
+  /**
+   * Appends a run of batches to the replica's file and syncs it. With `pace`, a long run is written in pieces with a
+   * pause after each.
+   */
   async write(copy: SegmentCopy, run: readonly CachedBatch[], pace: BackgroundPace | null): Promise<void> {
     const [first] = run
     if (first === undefined) return
     await this.#make(copy)
     if (copy.isDropped) return
-    // Short batches lie one behind the other: as thousands of pieces they would hold the event loop for a millisecond.
+    // Merge short batches that are adjacent in memory. As thousands of chunks they would block the event loop for a
+    // millisecond.
     let left = ropeFrom(joinNeighbours(run.flatMap(batch => batch.body.chunks)))
     let position: number = first.position
-    // When the copy is given up meanwhile, its batches are let go: their memory must not be used again under the write.
+    // Hold the memory: if the replica is dropped meanwhile, its batches are released and could be overwritten during
+    // the write.
     const giveBack = lend(run.flatMap(batch => batch.cached.slabs))
     try {
       while (left.length > 0 && !copy.isDropped) {
@@ -68,7 +77,7 @@ export class PartitionFiles {
     await this.#make(copy)
     if (copy.mayHaveRest) await this.#cutRest(copy)
     await this.#fillIndex(copy).catch(error => {
-      // A replica whose file is missing is repaired once it is sealed; a coarse index does until then.
+      // A replica whose file is missing is repaired once it is sealed. A sparse index is enough until then.
       if (systemCode(error) !== 'ENOENT') throw error
     })
     const summary = {
@@ -86,7 +95,10 @@ export class PartitionFiles {
     if (!copy.isDropped) copy.becomeFlushed()
   }
 
-  /** Others read the file to its end, as Kafka's tools do. */
+  /**
+   * Truncates leftover bytes after the last batch, because other readers, such as Kafka's tools, read the file to its
+   * end.
+   */
   async #cutRest(copy: SegmentCopy): Promise<void> {
     await this.#store.descriptors.use(copy.logPath, 'create', async file => {
       await file.truncate(copy.progress.flushedBytes)
@@ -95,7 +107,7 @@ export class PartitionFiles {
     copy.mayHaveRest = false
   }
 
-  /** Walks what another process wrote of it, so that its seal gets a dense index. */
+  /** Scans the parts of the file that an earlier process wrote, so that the seal file gets a dense index. */
   async #fillIndex(copy: SegmentCopy): Promise<void> {
     const interval = Math.max(this.#indexIntervalBytes(), 1)
     for (const gap of copy.index?.gaps(Math.max(sparseGapBytes, interval), copy.progress.flushedBytes) ?? []) {
@@ -119,7 +131,7 @@ export class PartitionFiles {
     }
   }
 
-  /** May be called again when the disk did not let it finish; succeeds where there is nothing. */
+  /** Removes the replicas' files. May be called again after a disk error, and succeeds if the files do not exist. */
   remove(copies: readonly SegmentCopy[]): Promise<void> {
     return this.beforeCopies(
       copies.map(({ logPath }) => logPath),
@@ -127,7 +139,10 @@ export class PartitionFiles {
     )
   }
 
-  /** A copy that begins under one of these names makes its files only when the work has ended. */
+  /**
+   * Registers `work` on these paths. A new replica with one of these names creates its files only after the work has
+   * ended.
+   */
   beforeCopies<T>(logPaths: readonly string[], work: Promise<T>): Promise<T> {
     const settled = Promise.allSettled([work, ...logPaths.map(path => this.#busy.get(path))])
     for (const path of logPaths) this.#busy.set(path, settled)
@@ -144,7 +159,7 @@ export class PartitionFiles {
     await removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals)
   }
 
-  /** The file's name is durable before anything relies on what is in it. */
+  /** Creates the replica's file, and makes its name durable before anything relies on its contents. */
   async #make(copy: SegmentCopy): Promise<void> {
     if (copy.hasFile) return
     await this.#busy.get(copy.logPath)
@@ -161,7 +176,10 @@ export class PartitionFiles {
   }
 }
 
-/** A seal goes when its log is gone for good: no start removes a log that has neither a seal nor a record. */
+/**
+ * Removes the seal files only after the removal of the segment files is durable. A start never removes a segment file
+ * that has neither a seal file nor a record.
+ */
 export async function removeSegmentFiles(
   { disk, descriptors }: { readonly disk: Disk; readonly descriptors: Descriptors },
   folder: string,
@@ -173,17 +191,17 @@ export async function removeSegmentFiles(
       await descriptors.forget(path)
       await disk.remove(path)
     }
-    // Also where nothing was left to remove: another process may have ended between its removals and this.
+    // Sync even if nothing was left to remove: an earlier process may have ended between its removals and the sync.
     await syncFolderIfThere(disk, folder)
   }
 }
 
-/** Nothing says what the cache copies of an earlier process hold. */
+/** Removes the cache copies of an earlier process, because nothing records what they hold. */
 export async function removeCacheFiles(disk: Disk): Promise<void> {
   for (const name of await disk.list(cacheFolder)) if (isSegmentFile(name)) await disk.remove(`${cacheFolder}/${name}`)
 }
 
-/** Files that are not ours stay, and so does their folder. */
+/** Removes a partition's files and folder. Files that tidelog did not create stay, and so does their folder. */
 export async function removePartitionFolder(store: LogStore, folder: string): Promise<void> {
   const { disk } = store.io
   for (const name of await disk.list(folder)) {

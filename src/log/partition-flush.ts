@@ -1,6 +1,7 @@
 /**
- * Writes the batches of one partition to its segment files: from the journal when the flusher says so (`flusher.ts`), or past the
- * journal (`straight-runs.ts`). A checkpoint entry follows each write; only then may the journal and the cache let the batches go.
+ * Writes the batches of one partition to its segment files: after the journal when the flusher picks it (`flusher.ts`),
+ * or bypassing the journal (`straight-runs.ts`). A checkpoint entry follows each write. Only then may the journal and
+ * the cache release the batches.
  */
 import type { Offset } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
@@ -18,19 +19,20 @@ import { type AbortedRange, abortedBy } from './transactions.ts'
 
 export class PartitionFlush {
   readonly #log: PartitionLog
-  /** The copy whose file the flusher is writing. */
+  /** The replica whose file the flusher is writing. */
   #flushing: SegmentCopy | null = null
 
   constructor(log: PartitionLog) {
     this.#log = log
   }
 
-  /** Tells the flusher, if there is anything to flush. */
+  /** Notifies the flusher if there is anything to flush. */
   request(): void {
     if (this.needsFlush) this.#log.store.flusher.add(this)
   }
 
-  // Asked of thousands of partitions in a row: without an iterator each, which costs more than the rest.
+  // Called for thousands of partitions in a row, so it avoids an iterator, which would cost more than the rest of the
+  // work.
   get unflushedBytes(): number {
     let bytes = 0
     for (let i = this.#log.firstUndone(); i < this.#log.copies.length; i++) {
@@ -40,7 +42,7 @@ export class PartitionFlush {
     return bytes
   }
 
-  /** A sealed copy waits for the rest of its bytes and its seal file. */
+  /** Whether a sealed replica is waiting for its last batches to be flushed and its seal file to be written. */
   get awaitsSeal(): boolean {
     for (let i = this.#log.firstUndone(); i < this.#log.copies.length; i++) {
       const copy = this.#log.copies[i] as SegmentCopy
@@ -80,14 +82,15 @@ export class PartitionFlush {
   }
 
   /**
-   * Flushes the next run, in order of offsets, and seals a copy that is complete. Resolves to whether there was anything
-   * to do; rejects with what the disk says. One batch may be longer than `bytesMax`: with a `pace` its bytes go in pieces, too.
+   * Flushes the next run in offset order, and writes the seal file of a complete replica. Resolves to whether there was
+   * anything to do, and rejects with the disk's error. A single batch may exceed `bytesMax`; with `pace`, it is written
+   * in pieces too.
    */
   async flushNext(bytesMax: number, pace: BackgroundPace | null = null): Promise<boolean> {
     const copy = this.#nextToFlush()
     if (copy === null || this.#log.store.straight.has(copy)) return false
     this.#flushing = copy
-    // Counts as a reader, so that the files are not removed under it.
+    // Register as a reader, so that the files are not removed during the flush.
     copy.beginRead()
     try {
       if (!copy.hasFile && this.#log.hasDroppedFiles) await this.#log.removeFormer(copy)
@@ -105,21 +108,25 @@ export class PartitionFlush {
     }
   }
 
-  /** Whether the copy's file may be written past the journal: the flusher is not at it, and nothing that somebody counts on is written over. */
+  /**
+   * Whether batches may bypass the journal and go directly to this replica's file. The flusher must not be writing the
+   * file, and no bytes that are still needed may be overwritten.
+   */
   mayGoStraight(copy: SegmentCopy): boolean {
     if (this.#flushing === copy || copy.end !== null) return false
-    // What was cut off is alive until the journal says so, and a checkpoint would overtake what waits there to be said.
+    // Truncated batches are still valid until the truncation is durable in the journal. Also, a checkpoint would
+    // overtake entries about this replica that are still queued.
     if (this.#log.store.statesCopies) {
       const isFree = !copy.mayHaveRest && !this.#log.notesBehindBatches.has(copy.id)
       return this.#log.store.straight.areInCluster && copy.facts.isOnDisk && isFree
     }
-    // Producers go from one copy to the next.
+    // Only the first unflushed replica qualifies, because producer state is carried from one replica to the next.
     return !copy.facts.isOnDisk && this.#log.firstUnflushed() === copy
   }
 
   /**
-   * Brings batches that the journal does not have to the copy's file, behind all that it lacks before them. They are durable when the journal
-   * says how far the file has come.
+   * Writes batches that bypass the journal to the replica's file, after any earlier batches that the file lacks. They
+   * are durable once the journal has a checkpoint with the file's new end.
    */
   async writeStraight(copy: SegmentCopy, batches: readonly CachedBatch[]): Promise<void> {
     const end = batches.at(-1)?.end ?? copy.base
@@ -143,20 +150,24 @@ export class PartitionFlush {
     })
   }
 
-  /** The file has the run, which may yet be cut off; what of it is committed by now is certain, and may leave the memory. */
+  /**
+   * Records that the file has the run, which may still be truncated. The part that is committed by now counts as
+   * flushed and may be evicted.
+   */
   #noteHeld(copy: SegmentCopy, run: readonly CachedBatch[], durable: () => void): void {
     copy.batches.noteHeld(run.findLast(batch => !batch.isCut)?.end ?? copy.base)
     this.#noteRun(copy, this.#certainRun(copy), durable)
   }
 
-  /** What the file has, and what is committed by now. */
+  /** The unflushed batches that the file already has and that are committed by now. */
   #certainRun(copy: SegmentCopy): CachedBatch[] {
     return copy.nextRun(Number.POSITIVE_INFINITY, Math.min(copy.held.end, this.#committedEnd(copy)) as Offset)
   }
 
   /**
-   * Before a stop in order: programs of before look in the journal for all that may yet be cut off. Where batches follow there already, they would
-   * take what comes now for lost, and the copy from other nodes.
+   * Writes held batches (those in the file that may still be truncated) to the journal before a graceful shutdown,
+   * because older releases expect all such batches there. It is skipped if later batches are already in the journal: an
+   * older release would then consider the rewritten ones lost, and fetch the replica from other nodes.
    */
   giveHeld(only: SegmentCopy | null = null): void {
     for (const copy of only === null ? this.#log.unflushed() : [only]) {
@@ -167,7 +178,10 @@ export class PartitionFlush {
     }
   }
 
-  /** The first that has something for its file; it may have to wait until it is known what of it is committed. */
+  /**
+   * The first replica that has committed batches to flush or a seal file to write. Other replicas may have to wait
+   * until their committed end is known.
+   */
   #nextToFlush(): SegmentCopy | null {
     for (const copy of this.#log.unflushed()) {
       const mayEnd = copy.end !== null && copy.cutsUnderWay === 0
@@ -176,7 +190,10 @@ export class PartitionFlush {
     return null
   }
 
-  /** Before anybody knows: a node by itself had committed what was durable. */
+  /**
+   * While the chain core has not reported the committed end, assume that a standalone broker had committed everything
+   * durable, and a cluster node nothing.
+   */
   #committedEnd(copy: SegmentCopy): Offset {
     const known = this.#log.options.committedEnd(copy)
     return known ?? (copy.facts.isOnDisk ? copy.base : copy.durableEnd)
@@ -187,7 +204,10 @@ export class PartitionFlush {
     if (!copy.isDropped) this.#noteRun(copy, run)
   }
 
-  /** The file has a run that stays. `waiting`: so many at its end are not durable before the journal says so. */
+  /**
+   * Records that the file has a run that is final. The last `waiting` batches of the run become durable only with the
+   * checkpoint entry.
+   */
   #noteRun(copy: SegmentCopy, run: readonly CachedBatch[], durable = nothing, waiting = 0): void {
     copy.noteFlushed(run)
     const { touched, aborted } = this.#noteProducers(copy, run)
@@ -199,7 +219,10 @@ export class PartitionFlush {
     else this.#log.store.journal.append(new CheckpointNote(copy, touched, { aborted, durable }))
   }
 
-  /** Brings the flushed producers up to a run; returns what the run changed. */
+  /**
+   * Applies a flushed run to the replica's producer state. Returns the producers that it changed and the transactions
+   * that it aborted.
+   */
   #noteProducers(copy: SegmentCopy, run: readonly CachedBatch[]) {
     const touched: ProducerTable = new Map()
     const inTransactions = new Set<number>()
@@ -218,7 +241,8 @@ export class PartitionFlush {
       noteBatch(touched, header, base, end, nowMs, part)
     }
     copy.aborted.push(...aborted)
-    // A run alone does not tell where their transactions began.
+    // Use the full state for transactional producers, because the run alone does not show where their transactions
+    // began.
     for (const producerId of inTransactions) {
       const state = producers?.get(producerId)
       if (state !== undefined) touched.set(producerId, state)
@@ -227,7 +251,10 @@ export class PartitionFlush {
   }
 }
 
-/** The same bytes once more: who wrote them has been told, and the cache may let go of them meanwhile. */
+/**
+ * A journal entry that writes a batch again. It acknowledges nothing, because the batch is durable already. It holds
+ * the bytes, because the cache may release them meanwhile.
+ */
 function againOf({ kind, segmentId, base, end, body, cached }: CachedBatch): JournalEntry {
   return { kind, segmentId, base, end, body, placed: nothing, written: nothing, durable: lend(cached.slabs) }
 }

@@ -1,10 +1,10 @@
 /**
- * One partition's log on this disk: the copies that this node has of the partition's segments. The chain's core writes them
- * (`copies.ts`) and says how far they are committed; the metadata says where the log starts. The layers above see this and
- * `LogStore`.
+ * One partition's log on this disk: this node's replicas of the partition's segments. The chain core writes them
+ * (`copies.ts`) and reports how far they are committed. The metadata sets the log start offset. The layers above use
+ * only this class and `LogStore`.
  *
- * Order of life: `recover` (once, after the journal was read) or `empty`; then copies come, grow, are sealed and given up, and
- * `partition-flush.ts` writes their files.
+ * Lifecycle: created by `recover` (once, after the journal replay) or `empty`. Replicas are then opened, appended to,
+ * sealed and dropped, and `partition-flush.ts` writes their files.
  */
 import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
@@ -31,9 +31,12 @@ export interface PartitionLogOptions {
   readonly indexIntervalBytes: () => number
   /** Acknowledge a batch when it is written, before its sync. */
   readonly isRelaxed: () => boolean
-  /** Below this a copy's batches stay for ever, and go to its file. Null where nobody knows, as at a start. */
+  /**
+   * The offset below which a replica's batches are committed and may be flushed to its file. Null if not known yet, as
+   * during startup.
+   */
   readonly committedEnd: (copy: SegmentCopy) => Offset | null
-  /** Told which of the core's writes are durable. */
+  /** Is notified when the core's writes are durable. */
   readonly writes: WriteOrder
 }
 
@@ -51,17 +54,20 @@ export class PartitionLog implements BatchOwner {
   readonly index: number
   readonly folder: string
   readonly options: PartitionLogOptions
-  /** Of `__consumer_offsets`: groups join and commit even when the disk is full, within the bounds of `LogStore.hasRoom`. */
+  /**
+   * True for `__consumer_offsets`. Groups can join and commit even when the disk is full, within the limits of
+   * `LogStore.hasRoom`.
+   */
   hasCommits = false
-  /** How many notes of a segment's copies wait behind batches in the journal. */
+  /** For each segment, how many journal entries about its replica are queued behind batches. */
   readonly notesBehindBatches = new Map<SegmentId, number>()
   readonly flush = new PartitionFlush(this)
   #madeFiles: PartitionFiles | null = null
-  /** In order of their bases. Any may be open, and some of the partition's may be missing. */
+  /** Sorted by base offset. Any replica may be open, and some of the partition's segments may be missing. */
   #copies: SegmentCopy[]
-  /** So many from the first on are complete; there may be more. */
+  /** This many leading replicas have their seal files. Later ones may have theirs too. */
   #doneCount = 0
-  /** Given up, and their files may still be there. */
+  /** Dropped replicas whose files may still exist, each with its removal if one is in progress. */
   readonly #leaving = new Map<SegmentCopy, Promise<void> | null>()
   #logStartOffset: Offset
   #highWatermark: Offset
@@ -77,7 +83,10 @@ export class PartitionLog implements BatchOwner {
     this.#highWatermark = logStartOffset
   }
 
-  /** Makes the log out of what is known of its copies, of the files in its folder by their names, and of what the journal holds. */
+  /**
+   * Rebuilds the log from the records of its replicas, the names of the files in its folder, and the contents of the
+   * journal.
+   */
   static async recover(
     options: PartitionLogOptions,
     records: readonly CopyRecord[],
@@ -92,14 +101,14 @@ export class PartitionLog implements BatchOwner {
     return log
   }
 
-  /** Of a partition of which nothing is on this disk yet. */
+  /** Creates the log of a partition that has nothing on this disk yet. */
   static empty(options: PartitionLogOptions): PartitionLog {
     const log = new PartitionLog(options)
     options.store.register(log)
     return log
   }
 
-  /** When they are first needed: thin runs stay in the journal for long. */
+  /** Created on first use, because the batches of a low-traffic partition stay in the journal for a long time. */
   get files(): PartitionFiles {
     this.#madeFiles ??= new PartitionFiles(this.store, this.folder, this.options.indexIntervalBytes)
     return this.#madeFiles
@@ -121,7 +130,7 @@ export class PartitionLog implements BatchOwner {
     return this.options.isRelaxed()
   }
 
-  /** Whether a batch of `bytes` may come in now; `onRoom` says when to ask again. */
+  /** Whether a batch of `bytes` can be accepted now. `onRoom` signals when to try again. */
   hasRoom(bytes: number): boolean {
     return this.store.hasRoom(bytes, this.hasCommits)
   }
@@ -144,25 +153,25 @@ export class PartitionLog implements BatchOwner {
     else {
       copy.settle(batch)
       copy.noteReadable(batch)
-      // Where it was committed before this disk had it, nothing else tells the flusher.
+      // If the batch was committed before it became durable here, nothing else would notify the flusher.
       if (batch.end <= this.#highWatermark || copy.end !== null) this.store.flusher.add(this.flush)
     }
     const { writes } = this.options
     const { straight } = this.store
-    // What goes straight to files takes longer, and others are not to wait for it.
+    // Batches that bypass the journal take longer, and other writes must not wait for them.
     const isEarly = batch.isCommit || straight.areAny
     if (isEarly && !batch.isCut && !copy.isDropped) writes.doneBeforeOthers(batch)
     else writes.done(batch.write)
     straight.batchDurable(batch)
   }
 
-  /** A batch that the file will not have is not kept any longer. */
+  /** Releases a batch that will never be flushed. */
   letGo(batch: CachedBatch): void {
     batch.unpin()
     this.store.cache.dropUnflushed(batch.cached)
   }
 
-  /** Whole batches of one copy; nothing at or above `limit`. */
+  /** Reads whole batches of one replica, all below `limit`. */
   readCopy(copy: SegmentCopy, request: ReadRequest, limit: Offset): SegmentRead | Promise<SegmentRead> {
     const read = readSegment(copy, this.store, { ...request, limit })
     if (!(read instanceof Promise)) return read
@@ -170,7 +179,10 @@ export class PartitionLog implements BatchOwner {
     return read.finally(() => copy.endRead())
   }
 
-  /** What its file has, in memory of `buffers`, for whoever keeps it for long; `border` as `readFile` has it. */
+  /**
+   * Reads from the replica's file into memory from `buffers`, for a caller that keeps the bytes for a long time.
+   * `border` is as in `readFile`.
+   */
   async readFileOf(
     copy: SegmentCopy,
     request: SegmentReadRequest,
@@ -185,7 +197,10 @@ export class PartitionLog implements BatchOwner {
     }
   }
 
-  /** The copy that holds an offset, if any does. */
+  /**
+   * The last replica whose base offset is at or below `offset`, or else the first. It contains the offset if any
+   * replica does.
+   */
   copyAt(offset: Offset): SegmentCopy | null {
     let low = 0
     let high = this.#copies.length
@@ -207,21 +222,24 @@ export class PartitionLog implements BatchOwner {
     })
   }
 
-  /** A copy begins. Two may share a base, when one was empty and was replaced. A rebuilt one takes the old one's place. */
+  /**
+   * Adds a replica. Two may share a base offset if one was empty and was replaced. A rebuilt replica replaces the old
+   * one with the same id.
+   */
   insert(copy: SegmentCopy): void {
     const at = this.#copies.findLastIndex(({ base, id }) => base < copy.base || (base === copy.base && id < copy.id))
     this.#copies.splice(at + 1, this.#copies[at + 1]?.id === copy.id ? 1 : 0, copy)
     this.#doneCount = Math.min(this.#doneCount, at + 1)
   }
 
-  /** A copy is given up: its files are all that is left of it. */
+  /** Removes a dropped replica from the log. Only its files remain. */
   forgetCopy(copy: SegmentCopy): void {
     copy.isDropped = true
     this.#copies = this.#copies.filter(one => one !== copy)
     this.#doneCount = 0
     this.#leaving.set(copy, null)
     for (const batch of copy.batches.dropUnflushed()) {
-      // What is still in flight is let go when the journal settles it.
+      // Batches that are still in flight are released when the journal has synced them.
       if (batch.end <= copy.durableEnd) this.letGo(batch)
     }
     this.store.straight.forget(copy)
@@ -229,8 +247,8 @@ export class PartitionLog implements BatchOwner {
   }
 
   /**
-   * Makes durable what is known of producers where the log goes on behind a copy that was given up, if nothing but that copy's
-   * files says it. `durable` may run at once.
+   * If only the files of the dropped replica `from` hold the producer state, checkpoints that state for the replica
+   * that follows it. `durable` may be called synchronously.
    */
   inheritProducers(from: SegmentCopy, durable: () => void): void {
     const heir = this.firstUnflushed()
@@ -249,8 +267,8 @@ export class PartitionLog implements BatchOwner {
   }
 
   /**
-   * Removes the files, once nobody reads them. May be called again: when the disk did not let it finish, it tries anew; when they are gone,
-   * the segment may have come back, and files of the same names are its own.
+   * Removes a dropped replica's files once no read uses them. May be called again: after a disk error it retries. After
+   * a success it does nothing, because a new replica of the segment may own files with the same names.
    */
   removeCopy(copy: SegmentCopy): Promise<void> {
     const underWay = this.#leaving.get(copy)
@@ -272,7 +290,10 @@ export class PartitionLog implements BatchOwner {
     }
   }
 
-  /** Files of a copy that was given up go a while later; of one that has come back they must go before it has its own. */
+  /**
+   * Removes the files of dropped replicas of the same segment now. They are normally deleted after a delay, but must be
+   * gone before the new replica creates its own.
+   */
   async removeFormer({ id }: SegmentCopy): Promise<void> {
     for (const former of [...this.#leaving.keys()]) if (former.id === id) await this.removeCopy(former)
   }
@@ -281,17 +302,17 @@ export class PartitionLog implements BatchOwner {
     return this.#leaving.size > 0
   }
 
-  /** Copies that were given up are there until the journal knows that. */
+  /** Includes dropped replicas, because their files count until the journal has the drop entry. */
   filesNow(): FileNow[] {
     return [...this.#copies, ...this.#leaving.keys()].filter(copy => !copy.isCache).flatMap(copyNow)
   }
 
-  /** Nothing of it is on this disk, but for a folder. */
+  /** Whether nothing of the partition is on this disk, except perhaps its folder. */
   get isGone(): boolean {
     return this.#copies.length === 0 && this.#leaving.size === 0
   }
 
-  /** Readers see everything below; it never goes back. */
+  /** Raises the high watermark, below which consumers can read. It never decreases. */
   advanceTo(highWatermark: Offset): void {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark) as Offset
     for (let i = this.#copies.length - 1; i >= 0; i--) {
@@ -302,7 +323,7 @@ export class PartitionLog implements BatchOwner {
     this.flush.request()
   }
 
-  /** Of a copy up to an offset; null where it cannot be read. */
+  /** Summarizes a replica up to offset `end`. Returns null if it cannot be read. */
   async summaryOf(copy: SegmentCopy, end: Offset): Promise<SegmentSummary | null> {
     return copy.holding(async () => {
       if (copy.isFlushed) await copy.seal()
@@ -310,7 +331,7 @@ export class PartitionLog implements BatchOwner {
     })
   }
 
-  /** Moves the log start; nothing below it is served any more. */
+  /** Advances the log start offset. Nothing below it is served any more. */
   advanceStart(offset: Offset): void {
     invariant(
       offset >= this.#logStartOffset && offset <= this.#highWatermark,
@@ -319,7 +340,7 @@ export class PartitionLog implements BatchOwner {
     this.#logStartOffset = offset
   }
 
-  /** What is known of producers with all that a copy holds up to `to`; null where it is not known where the segment begins. */
+  /** The producer state after the replica's batches up to `to`. Null if the state at the segment's base is unknown. */
   producersOf(copy: SegmentCopy, to = copy.nextOffset): readonly ProducerState[] | null {
     if (copy.producers === null) return null
     const producers = tableOf(copy.producers.values())
@@ -330,13 +351,16 @@ export class PartitionLog implements BatchOwner {
     return [...producers.values()]
   }
 
-  /** Makes durable what recovery found out about a copy. */
+  /** Checkpoints the state that recovery determined for a replica. */
   async saveProgress(copy: SegmentCopy): Promise<void> {
     const producers = [...(copy.producers?.values() ?? [])]
     await new Promise<void>(durable => this.store.journal.append(new CheckpointNote(copy, producers, { durable })))
   }
 
-  /** Copies are completed in any order: one that is not may lie before others that are. */
+  /**
+   * Yields the replicas that have no seal file yet. Replicas complete in any order, so an incomplete one may precede
+   * complete ones.
+   */
   *unflushed(): IterableIterator<SegmentCopy> {
     for (let i = this.firstUndone(); i < this.#copies.length; i++) {
       const copy = this.#copies[i] as SegmentCopy
@@ -344,13 +368,13 @@ export class PartitionLog implements BatchOwner {
     }
   }
 
-  /** Index of the first copy that may lack its seal file. */
+  /** The index of the first replica that may lack its seal file. */
   firstUndone(): number {
     while (this.#copies[this.#doneCount]?.isFlushed === true) this.#doneCount++
     return this.#doneCount
   }
 
-  /** Behind all that are complete. */
+  /** The first replica after the last one that has a seal file. */
   firstUnflushed(): SegmentCopy | null {
     const from = this.#copies.findLastIndex(copy => copy.isFlushed) + 1
     return this.#copies.find((copy, i) => i >= from && !copy.isDropped) ?? null

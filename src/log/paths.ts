@@ -1,4 +1,4 @@
-/** Where things lie in the data directory. */
+/** Paths within the data directory. */
 import type { SegmentId, TopicId } from '../base/ids.ts'
 
 export const topicsFolder = 'topics'
@@ -9,18 +9,21 @@ export function folderOfPartition(topicId: TopicId, index: number): string {
   return `${topicsFolder}/${topicId}-${index}`
 }
 
-/** A segment's path without the ending. Two segments may share a base after a failure; the id tells them apart. */
+/**
+ * A segment's path without the file extension. Two segments may share a base offset after a failure; the id
+ * distinguishes them.
+ */
 export function segmentPath(folder: string, segment: { readonly id: number; readonly base: number }): string {
   return `${folder}/${String(segment.base).padStart(20, '0')}.${segment.id}`
 }
 
-/** Of a segment file or a seal file; null for any other. */
+/** The segment id in the path of a segment file or seal file. Null for any other path. */
 export function segmentIdOfPath(path: string): SegmentId | null {
   const id = /\d{20}\.(\d+)\.(?:log|seal)$/.exec(path)?.[1]
   return id === undefined ? null : (Number(id) as SegmentId)
 }
 
-/** Files that a partition's folder may hold and that are ours to remove with it. */
+/** Whether tidelog created a file of this name, and may remove it together with the partition's folder. */
 export function isSegmentFile(name: string): boolean {
   return /^\d{20}\.\d+\.(log|log\.tmp|seal|seal\.tmp)$/.test(name)
 }

@@ -1,4 +1,4 @@
-/** Idempotent producers as they lie on disk: in checkpoints, in seal files and with copies of segments. */
+/** The on-disk format of an idempotent producer's state, used in checkpoints, seal files and replica entries. */
 import type { Offset } from '../base/ids.ts'
 import { array, int16, int32, int64, struct, tagged } from '../wire/messages/schema.ts'
 import type { ProducerState } from './producers.ts'
@@ -8,7 +8,7 @@ export const producerTable = struct({
   epoch: int16,
   seenAtMs: int64,
   batches: array(struct({ firstSequence: int32, lastSequence: int32, base: int64, end: int64 })),
-  /** Of a producer that has been in a transaction. */
+  /** Set only for a producer that has been in a transaction. */
   coordinatorEpoch: tagged(0, 0, int32, -1),
   transactionStart: tagged(1, 0, int64, -1),
   unsequencedEnd: tagged(2, 0, int64, 0),

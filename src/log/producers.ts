@@ -1,9 +1,10 @@
 /**
- * What one partition knows of its idempotent producers: per producer id the epoch and the last five batches, so that a retry
- * is answered with the offset of the original and a gap is refused; and where its open transaction begins. The state follows the
- * log: it is changed when a batch gets its offset, saved with checkpoints and seals, and replayed with the journal.
+ * The producer state of one partition. For each producer id it holds the epoch and the last five batches, so that a
+ * retry gets the offset of the original batch and a sequence gap is rejected. It also holds the first offset of the
+ * producer's open transaction. The state follows the log: it changes when a batch gets its offset, is saved in
+ * checkpoints and seal files, and is replayed with the journal.
  *
- * Rules: KIP-98; the window of five is the most that a Java producer has in flight.
+ * The rules are those of KIP-98. Five batches is the most that a Java producer has in flight.
  */
 import type { Offset } from '../base/ids.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
@@ -19,19 +20,22 @@ export interface ProducerBatch {
 export interface ProducerState {
   readonly producerId: number
   readonly epoch: number
-  /** When its latest batch was seen by this broker's clock; what an idle producer is forgotten by. */
+  /** When this broker saw the producer's latest batch, by the broker's clock. Idle producers expire by this time. */
   readonly seenAtMs: number
-  /** The last five at most, the oldest first; behind them, it may be, the mark of a loss (`withLoss`). */
+  /** At most the last five batches, oldest first. A loss marker may follow them (`withLoss`). */
   readonly batches: readonly ProducerBatch[]
-  /** Of the coordinator that ended its latest transaction; -1: none has. */
+  /** The epoch of the coordinator that ended the producer's latest transaction; -1 if none has. */
   readonly coordinatorEpoch: number
-  /** Where its open transaction begins; -1: none is open. */
+  /** The first offset of the producer's open transaction; -1 if none is open. */
   readonly transactionStart: Offset | -1
-  /** Behind its latest batch without a sequence: a marker, or offsets that a group has staged. 0: there was none. */
+  /**
+   * The end offset of the producer's latest batch without a sequence number (a transaction marker, or offsets that a
+   * group has staged); 0 if there was none.
+   */
   readonly unsequencedEnd: number
 }
 
-/** Of a producer that never was in a transaction. */
+/** The field values of a producer that has never been in a transaction. */
 export const noTransaction = { coordinatorEpoch: -1, transactionStart: -1, unsequencedEnd: 0 } as const
 
 export type Verdict =
@@ -51,15 +55,15 @@ export type Verdict =
 const windowBatches = 5
 const sequenceCount = 0x8000_0000
 /**
- * Producers remembered per partition. Beyond it the one that has been silent longest is forgotten, as if it had expired:
- * Kafka has no such bound, and a client that makes up ids could fill its memory. Whoever is in a transaction stays; where all are, no
- * other is let in.
+ * The most producers remembered per partition. Beyond that, the one idle for longest is forgotten as if it had expired.
+ * Kafka has no such limit, so a client that invents ids could fill its memory. Producers with an open transaction are
+ * never forgotten; if all have one, no new transactional producer is accepted.
  */
 export const producersMax = 100_000
 
 const append: Verdict = { kind: 'append' }
 
-/** What of a batch's header tells its place in a producer's sequence. */
+/** The fields of a batch header that give its position in a producer's sequence. */
 export type Sequenced = Pick<BatchHeader, 'producerId' | 'producerEpoch' | 'baseSequence' | 'lastOffsetDelta'>
 
 const isLost = (batch: ProducerBatch | undefined) => batch?.firstSequence === -1
@@ -69,8 +73,9 @@ export const newestBatch = ({ batches }: Pick<ProducerState, 'batches'>): Produc
   batches.findLast(batch => !isLost(batch))
 
 /**
- * Of a producer that may have sent more than is known up to `end`, as before a restore: it goes on with any sequence behind the last one that
- * is known. A mark behind the batches says so until the next one comes. It takes no batch's place: all five may be sent once more.
+ * Marks a producer whose batches up to `end` may have been lost, as in a restore. It may continue with any sequence
+ * number after the last known one. A loss marker after its batches records this until the next batch arrives. The
+ * marker displaces no batch, because all five may still be retried.
  */
 export function withLoss(state: ProducerState, end: Offset): ProducerState {
   const mark = { firstSequence: -1, lastSequence: -1, base: end, end }
@@ -89,11 +94,11 @@ export type ProducerTable = Map<number, ProducerState>
 export const tableOf = (states: Iterable<ProducerState>): ProducerTable =>
   new Map(Array.from(states, state => [state.producerId, state]))
 
-/** Judges a batch by its sequence, and by the producer's transaction; changes nothing. */
+/** Validates a batch against the producer's epoch, sequence number and transaction. Changes nothing. */
 export function checkBatch(table: ProducerTable, header: Sequenced, part: TransactionPart): Verdict {
   if (header.producerId < 0) return append
   const state = table.get(header.producerId)
-  // Nothing known: forgotten after silence or retention, or new. Kafka takes any sequence here, and so do we.
+  // The producer is new, or was forgotten through expiry or retention. As in Kafka, any sequence number is accepted.
   if (state === undefined) return part === 'records' && isFullOfTransactions(table) ? noRoom : append
   if (header.producerEpoch < state.epoch) {
     return refuse(
@@ -108,7 +113,7 @@ export function checkBatch(table: ProducerTable, header: Sequenced, part: Transa
       `producer ${header.producerId} is in a transaction, and sent a batch outside of it`,
     )
   }
-  // Coordinators number nothing: each of them has one append under way.
+  // Batches written by coordinators have no sequence numbers, because each coordinator has only one append in flight.
   if (header.baseSequence < 0) return append
   if (header.producerEpoch > state.epoch) {
     return header.baseSequence === 0 || isLost(state.batches.at(-1)) ? append : notFromZero(header)
@@ -130,7 +135,10 @@ function checkMarker(
   return refuse('TRANSACTION_COORDINATOR_FENCED', `${newer}; this one has ${coordinatorEpoch}`)
 }
 
-/** Notes a batch that was given offsets. One that was noted before changes nothing: recovery meets some twice. */
+/**
+ * Records a batch that was assigned offsets. A batch that is already recorded changes nothing, because recovery sees
+ * some batches twice.
+ */
 export function noteBatch(
   table: ProducerTable,
   header: Sequenced,
@@ -181,7 +189,7 @@ function isFullOfTransactions(table: ProducerTable): boolean {
   return true
 }
 
-/** Takes over what a checkpoint says of the batches since the state before it. */
+/** Merges a producer's state from a checkpoint entry, which lists only the batches since the previous state. */
 export function mergeProducer(table: ProducerTable, later: ProducerState): void {
   const state = table.get(later.producerId)
   const known = state === undefined ? 0 : endOfState(state)
@@ -195,7 +203,10 @@ export function mergeProducer(table: ProducerTable, later: ProducerState): void 
   })
 }
 
-/** Forgets producers whose latest batch was seen before `beforeMs`, unless in a transaction. (Its own timestamp may be years old.) */
+/**
+ * Forgets producers whose latest batch was seen before `beforeMs`, unless they are in a transaction. The batch's own
+ * timestamp is not used, because it may be years old.
+ */
 export function expireProducers(table: ProducerTable, beforeMs: number): void {
   for (const { producerId, seenAtMs, transactionStart } of table.values())
     if (seenAtMs < beforeMs && transactionStart < 0) table.delete(producerId)
@@ -203,7 +214,7 @@ export function expireProducers(table: ProducerTable, beforeMs: number): void {
 
 function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   const last = state.batches.at(-1)
-  // A marker has raised its epoch.
+  // No batch in this epoch yet, because a transaction marker has just raised it.
   if (last === undefined) return header.baseSequence === 0 ? append : notFromZero(header)
   const lastSequence = sequenceAfter(header.baseSequence, header.lastOffsetDelta)
   const original = state.batches.find(
@@ -214,20 +225,24 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   if (known === undefined || (isLost(last) && isLaterSequence(header.baseSequence, known.lastSequence))) return append
   const expected = sequenceAfter(known.lastSequence, 1)
   if (header.baseSequence === expected) return append
-  // Also what lies behind: clients take DUPLICATE_SEQUENCE_NUMBER for success, and nobody knows here whether it was stored.
+  // Older sequence numbers get this error too. Clients treat DUPLICATE_SEQUENCE_NUMBER as success, and it is unknown
+  // here whether the batch was stored.
   return refuse(
     'OUT_OF_ORDER_SEQUENCE_NUMBER',
     `producer ${header.producerId} sent sequence ${header.baseSequence}; expected was ${expected}`,
   )
 }
 
-/** Whether the log lacks this batch and an earlier one of its epoch. A batch that is out of order otherwise may be an old one again. */
+/**
+ * For a batch that is out of order: whether it is ahead of the log, which then lacks both this batch and an earlier one
+ * of its epoch. Otherwise it may be a retry of an old batch.
+ */
 export function isAheadOf(state: ProducerState, { producerEpoch, baseSequence }: Sequenced): boolean {
   const known = state.epoch === producerEpoch ? newestBatch(state) : undefined
   return known === undefined || isLaterSequence(baseSequence, known.lastSequence)
 }
 
-/** Half of all sequences count as later ones, since they start over. */
+/** Sequence numbers wrap around, so the half of the range that follows `than` counts as later. */
 export function isLaterSequence(sequence: number, than: number): boolean {
   return sequenceAfter(sequence, sequenceCount - than - 1) < sequenceCount / 2
 }
@@ -241,7 +256,7 @@ function endOfState({ batches, unsequencedEnd }: ProducerState): number {
   return Math.max(batches.at(-1)?.end ?? 0, unsequencedEnd)
 }
 
-/** Sequences run from 0 to 2^31-1 and start over. */
+/** Sequence numbers run from 0 to 2^31-1 and then wrap around. */
 function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % sequenceCount
 }

@@ -1,13 +1,13 @@
 /**
- * Reads and checks the next part of a segment file while a reader is busy with the last one. A consumer has one fetch in flight, so without this
- * the disk and the consumer would wait for each other.
+ * Reads and verifies the next part of a segment file while a consumer is busy with the previous one. A consumer has one
+ * fetch in flight, so without read-ahead the disk and the consumer would wait for each other.
  *
- * Each long read leaves a bookmark at its end. A read that begins at a bookmark and asks for as much again is sequential, and starts the next one.
- * What was flushed to a file never changes, so a result stays valid while its copy exists. A read ahead that fails says nothing: the reader's
- * own read then finds the cause.
+ * Each large read leaves a bookmark at its end. A read that starts at a bookmark with the same size limit is
+ * sequential, and triggers a read-ahead. Flushed bytes never change, so a result stays valid as long as its replica
+ * exists. A failed read-ahead is ignored: the consumer's own read then finds the cause.
  *
- * Bounds: `bytesMax` of memory, `atOnceMax` reads at the disk and `bookmarksMax` bookmarks; past them readers read for themselves. A bookmark
- * that no reader comes for is dropped after one or two `keepMs`.
+ * Limits: `bytesMax` of memory, `atOnceMax` disk reads in flight and `bookmarksMax` bookmarks. Beyond them, consumers
+ * get no read-ahead. An unused bookmark is dropped after one to two times `keepMs`.
  */
 import type { Offset } from '../base/ids.ts'
 import type { Clock, Timer } from '../io/clock.ts'
@@ -30,32 +30,35 @@ export interface ReadAheadSettings {
 
 export const keepMs = 2_000
 export const bookmarksMax = 1024
-/** The journal's writes need the same few threads. */
+/** Kept low because the journal's writes need the same few threads. */
 const atOnceMax = 2
 
 interface Bookmark {
   readonly copy: SegmentCopy
   readonly border: Border
-  /** Of the read that ended here. */
+  /** The request of the read that ended at this bookmark. */
   readonly request: SegmentReadRequest
-  /** Null until it has begun; resolves to null where it found nothing. */
+  /** Null until the read-ahead has started. Resolves to null if it failed. */
   reading: Promise<Read | null> | null
   isOld: boolean
 }
 
 interface Read extends SegmentRead {
-  /** Null where there are no records. */
+  /** The batch boundary after the records; null if there are none. */
   readonly end: Border | null
 }
 
 export class ReadAhead {
-  /** Reads that found their records ready or under way. */
+  /** How many reads found their records already read ahead or in flight. */
   hits = 0
   readonly #settings: ReadAheadSettings
   readonly #parts: ReadParts
   readonly #clock: Clock
   readonly #bookmarks = new Map<string, Bookmark>()
-  /** In order. Each counts as a reader of its copy, and has its memory reserved. */
+  /**
+   * Read-aheads that have not started yet, in order. Each counts as a reader of its replica and has its memory
+   * reserved.
+   */
   readonly #waiting = new Set<Bookmark>()
   #underWay = 0
   #reservedBytes = 0
@@ -68,12 +71,12 @@ export class ReadAhead {
     this.#clock = clock
   }
 
-  /** As `readFile`. */
+  /** Like `readFile`, with read-ahead. */
   async read(copy: SegmentCopy, request: SegmentReadRequest): Promise<SegmentRead> {
     if (request.bytesMax < this.#settings.readBytesMin) return readFile(copy, this.#parts, request)
     const bookmark = this.#take(copy, request)
     const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(copy, request, bookmark))
-    // After a batch that is longer than what was asked for, the next would probably not fit either.
+    // After a batch that exceeds the requested size, the next one would probably not fit either.
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     if (read.end !== null && fits) this.#leave(copy, read.end, request, bookmark !== null)
     return read
@@ -85,7 +88,7 @@ export class ReadAhead {
     for (const key of this.#bookmarks.keys()) this.#drop(key)
   }
 
-  /** Null unless the request continues an earlier one. */
+  /** Removes and returns the bookmark at which the request continues an earlier read. Returns null if there is none. */
   #take(copy: SegmentCopy, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
     const key = keyOf(copy, from)
     const bookmark = this.#bookmarks.get(key)
@@ -99,7 +102,8 @@ export class ReadAhead {
     if (bookmark?.reading == null) return null
     const read = await bookmark.reading
     this.#reservedBytes -= memoryOf(bookmark)
-    // This reader may see less than the last, as one of committed records does. Records that are known to be lost are served to no reader.
+    // This reader's limit may be lower than the previous one's, as with `read_committed`. Records that are known to be
+    // lost are never served.
     if (read?.end != null && read.end.offset <= limit && bookmark.copy.holes.length === 0) {
       this.hits++
       return read

@@ -1,18 +1,21 @@
-/** Reads a file in stretches and hands out views of them, so that walking headers does not cost a read each. */
+/**
+ * Reads a file in large windows and returns views into them, so that scanning batch headers does not cost one read
+ * each.
+ */
 export class ReadWindow {
   readonly #file: { read(target: Buffer, position: number): Promise<number> }
   readonly #end: number
   readonly #windowBytes: number
-  /** One buffer for all stretches, where views are not kept. */
+  /** A single buffer for all windows, for callers that do not keep the views. */
   readonly #reused: Buffer | null
   readonly #larger: (bytes: number) => Buffer
   #window: Buffer = Buffer.alloc(0)
   #from = 0
 
   /**
-   * `end`: nothing at or behind this position is asked of the file. `reused`: memory for the stretches, if views are not
-   * looked at any more once the next is asked for; it saves the system the handing out of fresh pages. `larger`: makes the memory of a
-   * stretch that does not fit there; nobody looks at that of those before any more.
+   * Nothing at or after position `end` is read. `reused` is a buffer for all windows, for callers that stop using a
+   * view once they request the next; it avoids allocating fresh pages. `larger` allocates the buffer of a window that
+   * does not fit in `reused`; earlier windows are no longer used by then.
    */
   constructor(
     file: { read(target: Buffer, position: number): Promise<number> },
@@ -28,14 +31,15 @@ export class ReadWindow {
     this.#windowBytes = windowBytes
   }
 
-  /** How many bytes from `position` on are at hand without another read. */
+  /** How many bytes from `position` on are available without another read. */
   loadedFrom(position: number): number {
     const start = position - this.#from
     return start >= 0 ? Math.max(this.#window.length - start, 0) : 0
   }
 
   /**
-   * `[position, position + length)`; null when the file ends before. A view stays valid, unless memory is reused.
+   * Returns a view of `[position, position + length)`, or null if the file ends earlier. The view stays valid unless
+   * the buffer is reused.
    */
   async load(position: number, length: number): Promise<Buffer | null> {
     const start = position - this.#from

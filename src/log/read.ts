@@ -1,7 +1,8 @@
 /**
- * Reading a copy of a segment: from memory where its batches are still there, else from its file. Bytes that come from a file are
- * checked batch by batch before anyone sees them: a consumer gets what was acknowledged or an error, never something else. Who only hands
- * them on may get a place in the file instead, once they have been checked (`checked-stretches.ts`).
+ * Reads a segment replica: from memory if its batches are still cached, and otherwise from its file. Every batch read
+ * from a file is verified before it is returned, so a consumer gets the acknowledged bytes or an error, never anything
+ * else. A caller that only forwards the bytes may get a file range instead, once that range has been verified
+ * (`checked-stretches.ts`).
  */
 
 import type { BufferPool } from '../base/buffer-pool.ts'
@@ -17,13 +18,13 @@ import { ReadWindow } from './read-window.ts'
 import type { SegmentCopy } from './segment-copy.ts'
 
 export interface SegmentRead {
-  /** CORRUPT_MESSAGE: what should be at `from` is lost or does not match its checksum. */
+  /** CORRUPT_MESSAGE means that the batch at `from` is lost or fails its checksum. */
   readonly error: 'NONE' | 'CORRUPT_MESSAGE'
   /** Whole batches; the first may start below `from`. */
   readonly records: Rope
   /**
-   * To be called when the bytes are not looked at any more, so that their memory is used again. A reader that never calls
-   * it only leaves that memory to the garbage collector.
+   * Call this when the bytes are no longer used, so that their memory is reused. If it is never called, the memory is
+   * just left to the garbage collector.
    */
   readonly release?: () => void
 }
@@ -35,11 +36,11 @@ export interface SegmentReadRequest {
   readonly bytesMax: number
   /** Return the first batch however large it is. */
   readonly minOne: boolean
-  /** The records are handed on, and nobody looks at them: they may be `RecordsInFile`. */
+  /** True if the caller only forwards the records without reading them. The result may then be `RecordsInFile`. */
   readonly isUnseen?: boolean
 }
 
-/** What reading takes besides the copy. */
+/** What a read needs besides the replica. */
 export interface ReadParts {
   readonly descriptors: Descriptors
   readonly readBuffers: BufferPool
@@ -51,7 +52,7 @@ const nothing: SegmentRead = { error: 'NONE', records: emptyRope }
 const corrupt: SegmentRead = { error: 'CORRUPT_MESSAGE', records: emptyRope }
 const windowBytesMin = 64 * 1024
 const windowBytesMax = 4 << 20
-/** Between borders that are noted within one read. */
+/** The distance between the batch boundaries that one read records. */
 const borderBytes = 64 * 1024
 
 export function readSegment(
@@ -65,7 +66,10 @@ export function readSegment(
   return parts.readAhead?.read(copy, request) ?? readFile(copy, parts, request)
 }
 
-/** What was checked before stays in the file; what was not is read, and known from then on. */
+/**
+ * Returns a file range if it was verified before. Otherwise reads and verifies the batches, and remembers the range as
+ * verified.
+ */
 async function readUnseen(
   copy: SegmentCopy,
   parts: ReadParts & { readonly checked: CheckedStretches },
@@ -105,20 +109,21 @@ function readCached(copy: SegmentCopy, request: SegmentReadRequest): SegmentRead
   return { error: 'NONE', records: ropeFrom(chunks), release: lend(slabs) }
 }
 
-/** A border in a segment's file: the batch there begins with that offset. */
+/** A batch boundary in a segment file: the batch at `position` begins with `offset`. */
 export interface Border {
   readonly offset: Offset
   readonly position: Position
 }
 
 export interface FileRead extends SegmentRead {
-  /** Of the records in the file. */
+  /** The file position of the records. */
   readonly position?: Position
 }
 
 /**
- * Out of the segment's file, whatever of it is in memory. `border`: at or before `from`, where that is known. `borders` takes those of what is
- * found, the first and last among them.
+ * Reads from the segment file, even if the batches are also in memory. `border` is a known batch boundary at or before
+ * `from`, if the caller has one. `borders` receives boundaries of the returned batches, including the first and the
+ * last.
  */
 export async function readFile(
   copy: SegmentCopy,
@@ -134,10 +139,10 @@ export async function readFile(
   return read
 }
 
-/** How much of a file one read takes into memory, unless a single batch is longer. */
+/** How many bytes of a file one read loads into memory, unless a single batch is longer. */
 export const windowBytesFor = (bytesMax: number): number => Math.min(Math.max(bytesMax, windowBytesMin), windowBytesMax)
 
-/** As `readFile`, but it reports no corruption. */
+/** Like `readFile`, but does not notify `onUnreadable` of a corrupt batch. */
 export async function readChecked(
   copy: SegmentCopy,
   parts: ReadParts,
@@ -147,15 +152,15 @@ export async function readChecked(
 ): Promise<FileRead> {
   if (limitBeforeHoles(copy, request) === null) return corrupt
   const point = border ?? (await copy.pointAtOffset(request.from))
-  // The look-up may have read the seal file, which knows of more holes.
+  // The index lookup may have loaded the seal file, which can list more holes.
   const limit = limitBeforeHoles(copy, request)
   if (limit === null) return corrupt
   const end = copy.progress.flushedBytes
   const windowBytes = windowBytesFor(request.bytesMax)
   let buffer = parts.readBuffers.take(Math.min(windowBytes, end - point.position))
-  /** For a batch that is longer than what was asked for: it comes whole. */
+  /** A batch that exceeds the requested size is still returned whole, in a larger buffer. */
   const larger = (bytes: number) => {
-    // There may be no memory for it, and then this one is given back in the end.
+    // Allocate before releasing: if the allocation fails, the old buffer is still released at the end.
     const next = parts.readBuffers.take(bytes)
     buffer.giveBack()
     buffer = next
@@ -178,7 +183,7 @@ export async function readChecked(
   return read.records.length === 0 ? read : { ...read, release }
 }
 
-/** Whole, checked batches from `first` on, within one stretch of the file. */
+/** Collects whole, verified batches from `first` on, within one window of the file. */
 async function collect(
   window: ReadWindow,
   first: Found,
@@ -187,7 +192,7 @@ async function collect(
   sound: Continuity,
   borders: Border[],
 ): Promise<FileRead> {
-  // Limits lie between batches: one that seems to reach over it does not say the truth about its end.
+  // A limit is always a batch boundary, so a batch that seems to cross it has a corrupt header.
   if (endOf(first.header) > request.limit) return corrupt
   const bytesFirst = first.header.bytes
   if (bytesFirst > request.bytesMax && !request.minOne) return nothing
@@ -203,7 +208,10 @@ async function collect(
   return { error: 'NONE', records: ropeOf(bytes.subarray(0, checked)), position: first.position }
 }
 
-/** How many bytes from the start, at `position`, are whole batches that match their checksums and end at or below `limit`. */
+/**
+ * Returns the length of the prefix of `bytes` that consists of whole batches that match their checksums and end at or
+ * below `limit`. `position` is the file position of `bytes`.
+ */
 function checkedPrefix(bytes: Buffer, limit: Offset, sound: Continuity, position: Position, borders: Border[]): number {
   let at = 0
   let end: Offset | null = null
@@ -229,7 +237,10 @@ export interface Found {
   readonly position: Position
 }
 
-/** The first batch from `position` on that satisfies; null at the end, and where headers make no sense. */
+/**
+ * Returns the first batch from `position` on for which `satisfies` is true. Returns null at the end of the file, or if
+ * the remaining headers are invalid.
+ */
 async function seek(
   window: ReadWindow,
   position: Position,
@@ -243,8 +254,8 @@ async function seek(
     if (bytes === null) return null
     const header = readBatchHeader(bytes)
     if (!isPlausible(header, end - at) || !sound.takes(header)) {
-      // One flipped length must not hide the rest of the segment. Only a border that the index knows is trusted: a message
-      // may carry bytes that look like a batch.
+      // One corrupt length must not hide the rest of the segment. Resume only at a boundary from the index, because a
+      // record may contain bytes that resemble a batch.
       const next = await sound.nextKnownBorder(at)
       if (next === null) return null
       at = next
@@ -257,8 +268,8 @@ async function seek(
 }
 
 /**
- * Walks the headers of a segment file in `[from, to)`; stops early when `visit` says so.
- * `isChecked`: batches are held against their checksums, because the caller skips some by what their headers say.
+ * Visits the batch headers of a segment file in `[from, to)`, until `visit` returns false. With `isChecked`, batches
+ * are also verified against their checksums, because the caller skips some based on their headers.
  */
 export async function walkFile(
   copy: SegmentCopy,
@@ -283,7 +294,7 @@ export async function walkFile(
   })
 }
 
-/** The whole batch at a place that `walkFile` found, checked; null when it does not match its checksum. */
+/** Reads and verifies the whole batch at a position that `walkFile` found. Returns null if it fails its checksum. */
 export async function readBatchAt(copy: SegmentCopy, descriptors: Descriptors, found: Found): Promise<Rope | null> {
   return descriptors.use(copy.logPath, 'read', async file => {
     const bytes = Buffer.allocUnsafeSlow(found.header.bytes)
@@ -296,8 +307,8 @@ export async function readBatchAt(copy: SegmentCopy, descriptors: Descriptors, f
 }
 
 /**
- * What a batch's own checksum leaves out is known from its place: the offsets follow each other without gaps (but for the
- * holes that are on record), and the leader epoch is the segment's.
+ * Verifies the header fields that a batch's own checksum does not cover. Offsets must be contiguous, except for
+ * recorded holes, and the leader epoch must be the segment's.
  */
 class Continuity {
   readonly #copy: SegmentCopy
@@ -308,7 +319,7 @@ class Continuity {
     this.#expected = expected
   }
 
-  /** Whether the header is what must come next; then the one after it is expected. */
+  /** Whether the header is the expected next one. If so, advances the expected offset past it. */
   takes(header: BatchHeader): boolean {
     const base = header.baseOffset
     const isNext =
@@ -318,7 +329,7 @@ class Continuity {
     return true
   }
 
-  /** The next border behind a position that the index knows; what is expected next is what it says. */
+  /** Returns the position of the next index point after `position`, and expects that point's offset next. */
   async nextKnownBorder(position: Position): Promise<Position | null> {
     const point = await this.#copy.pointBehind(position)
     if (point === null) return null
@@ -337,7 +348,7 @@ function isPlausible(header: BatchHeader, bytesLeft: number): boolean {
   )
 }
 
-/** Where a read that starts at `from` must end; null when it starts inside a hole. */
+/** The offset at which a read from `from` must stop: its limit or the next hole. Null if it starts inside a hole. */
 function limitBeforeHoles(copy: SegmentCopy, request: SegmentReadRequest): Offset | null {
   let limit = request.limit
   for (const hole of copy.holes) {

@@ -27,7 +27,7 @@ import { SegmentIndex } from './segment-index.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 import { syncFolder } from './whole-file.ts'
 
-/** A sealed segment as the metadata has it. */
+/** A sealed segment as the metadata records it. */
 export interface SealedFacts {
   readonly base: Offset
   readonly end: Offset
@@ -38,20 +38,26 @@ export interface SealedFacts {
 
 export interface Rebuilding {
   readonly segment: SealedFacts
-  /** What the records alone do not tell: a valid seal of any replica, or else the producers at the segment's base. */
+  /**
+   * State that the records alone do not provide: the body of a valid seal file of any replica, or else the producer
+   * state at the segment's base.
+   */
   readonly known: { readonly seal: SealBody } | { readonly producersAtBase: readonly ProducerState[] }
-  /** False: the replica's own batches are not used. */
+  /** If false, the replica's own batches are not used. */
   readonly usesOwn: boolean
-  /** Batches from `from` on, from another replica or the object store. Rejects where none has them. */
+  /** Fetches batches from offset `from` on, from another replica or the object store. Rejects if no source has them. */
   readonly fetch: (from: Offset) => Promise<Buffer>
   /** Awaited after each piece. Throws to cancel. */
   readonly afterPiece: (bytes: number) => Promise<void>
 }
 
-/** The old file and the new one are on the disk together; the journal keeps this much. */
+/** The old and the new file are on disk at the same time. This much space must remain free for the journal. */
 const freeBytesMin = 64 << 20
 
-/** False where the batches do not match the segment's checksum; then nothing has changed. The caller holds the copy. */
+/**
+ * Returns false, and changes nothing, if the batches do not match the segment's checksum. The caller must keep the
+ * replica's files from being deleted.
+ */
 export async function rebuildReplica(log: PartitionLog, copy: SegmentCopy, how: Rebuilding): Promise<boolean> {
   const { descriptors, io } = log.store
   const { segment, known } = how
@@ -89,7 +95,7 @@ export async function rebuildReplica(log: PartitionLog, copy: SegmentCopy, how: 
     throw error
   }
   descriptors.reopen(copy.logPath)
-  // A seal without holes must never describe the old file.
+  // Make the rename durable first: a seal file without holes must never describe the old file.
   await syncFolder(io.disk, log.folder)
   const summary = { ...draft.summary(), segmentId: copy.id, bytes: sum.bytes, checksum: sum.checksum }
   await writeSealFile(io.disk, copy.sealPath, summary, draft.index.points)
@@ -97,21 +103,21 @@ export async function rebuildReplica(log: PartitionLog, copy: SegmentCopy, how: 
   return true
 }
 
-/** A backup has noted the files' sizes, and a new seal file may have another. */
+/** Throws during a backup, which has recorded the files' sizes; a new seal file may have a different size. */
 function refuseDuringBackup({ store }: PartitionLog, { logPath, sealPath }: SegmentCopy): void {
   if ([logPath, sealPath].some(path => store.io.disk.isKept?.(path) === true))
     throw new TidelogError('OVERLOADED', 'a backup is reading the segment')
 }
 
-/** Null where the replica's file does not have a valid batch there. */
+/** Returns null if the replica's own file has no valid batch at the next offset. */
 async function readOwn(log: PartitionLog, copy: SegmentCopy, { end, bytes }: RunningSum): Promise<Buffer | null> {
-  // All replicas have the same bytes at the same positions, which finds the batches right behind a corrupt header.
+  // All replicas have the same bytes at the same positions, so the position is known even right after a corrupt header.
   const border = copy.holes.length === 0 ? { offset: end, position: bytes as Position } : null
   if (border !== null && bytes >= copy.progress.flushedBytes) return null
   return readValid(log, copy, end, border)
 }
 
-/** A piece of a file that may be corrupt or missing; null where it has no valid batch at `from`. */
+/** Reads one piece from a file that may be corrupt or missing. Returns null if there is no valid batch at `from`. */
 export async function readValid(
   log: PartitionLog,
   copy: SegmentCopy,
@@ -131,11 +137,14 @@ export async function readValid(
   }
 }
 
-/** The batches of a segment from its base on, each checked against its checksum and its place. */
+/**
+ * Verifies a segment's batches in order from its base offset (checksum, offset and leader epoch), and accumulates the
+ * segment's checksum.
+ */
 export class RunningSum {
   end: Offset
   bytes = 0
-  /** As seal files and the metadata have it. */
+  /** The segment checksum, as seal files and the metadata record it. */
   checksum = 0
   readonly #segment: SealedFacts
 
@@ -144,7 +153,7 @@ export class RunningSum {
     this.end = segment.base
   }
 
-  /** Returns the valid batches at the front of `piece`. Throws where there is none. */
+  /** Returns the valid batches at the start of `piece`. Throws if there is none. */
   take(piece: Buffer, visit?: (header: BatchHeader, batch: Buffer, position: Position) => void): Buffer {
     let at = 0
     while (at + batchHeaderBytes <= piece.length) {
@@ -164,13 +173,13 @@ export class RunningSum {
   }
 }
 
-/** Collects what the new seal file will say. */
+/** Collects the contents of the new seal file. */
 class SealDraft {
   readonly index: SegmentIndex
   readonly #segment: SealedFacts
   readonly #known: Rebuilding['known']
   readonly #nowMs: number
-  /** Null where a seal has them. */
+  /** Null if an existing seal file supplies the producer state. */
   readonly #producers: ProducerTable | null
   readonly #aborted: AbortedRange[] = []
   #records = 0

@@ -1,9 +1,9 @@
 /**
- * From what the disk holds to a partition's log that serves: sealed copies with a seal file are taken as they are; for the rest,
- * the file is cut to its checkpoint and the journal supplies what comes after. Only unsealed tails are looked at.
+ * Crash recovery of one partition's log. Sealed replicas with a seal file are accepted as they are. Any other replica's
+ * file is truncated to its checkpoint, and the journal supplies the batches that follow. Only unsealed tails are read.
  *
- * What was durable and cannot be found is never passed over in silence: it becomes a hole, which readers are told of, or,
- * where nobody can say how much is missing, the partition takes no appends until an operator accepts the loss.
+ * Durable records that cannot be found are never skipped silently. They become a hole, for which readers get an error.
+ * If the extent of the loss is unknown, the partition refuses appends until an operator accepts the loss.
  */
 
 import { crc32c } from '../base/crc32c.ts'
@@ -35,10 +35,13 @@ import { type CopyRecord, SegmentCopy } from './segment-copy.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 
-/** Loading what the journal has goes hand in hand with flushing, so that a start needs no more memory than running does. */
+/**
+ * Above this cache pressure, recovery flushes before it loads more from the journal, so that a start needs no more
+ * memory than normal operation.
+ */
 const loadPressureMax = 0.9
 const flushBytes = 8 << 20
-/** How long a disk that was full is not asked again. */
+/** How long recovery skips flushing after it has found the disk full. */
 const fullRetryMs = 250
 
 /** The progress of an empty file. */
@@ -52,7 +55,7 @@ const emptyFile = {
 
 export interface RecoveredPartition {
   readonly copies: SegmentCopy[]
-  /** Takes the batches that only the journal has into memory. */
+  /** Loads the batches that only the journal has into memory. */
   load(log: PartitionLog): Promise<void>
 }
 
@@ -65,7 +68,7 @@ export async function recoverPartition(
   return new Recovery(options, records, logStartOffset).run(names)
 }
 
-/** As of what the file holds; null where nobody said them here. */
+/** The producer state as of the end of the replica's file. Null if this node never received it. */
 function producersOfCopy({ facts, producersInTable }: FoundSegment): ProducerTable | null {
   const known = producersInTable ?? facts?.producersAtBase ?? null
   return known === null ? null : tableOf(known)
@@ -81,7 +84,7 @@ class Recovery {
   readonly #found = new Map<SegmentCopy, FoundSegment>()
   readonly #salvaged: SegmentCopy[] = []
   readonly #flushedProducers: ProducerTable = new Map()
-  /** Transactions whose abort markers were found where no checkpoint tells of them. */
+  /** Aborted transactions whose markers were found in batches that no checkpoint covers. */
   readonly #aborted: AbortedRange[] = []
   #fullUntilMs = Number.NEGATIVE_INFINITY
 
@@ -93,22 +96,24 @@ class Recovery {
     this.#folder = folderOfPartition(options.topicId, options.index)
   }
 
-  /** `names`: of the files in the partition's folder. */
+  /** `names` lists the files in the partition's folder. */
   async run(names: ReadonlySet<string>): Promise<RecoveredPartition> {
-    // The seal of a copy that was given up is not that of the one that has come back: a crash may have left it.
+    // A crash may have left the seal file of a dropped replica. It does not apply to a new replica of the same segment.
     const hasSeal = (record: CopyRecord) =>
       record.end !== null && names.has(this.#name(record, 'seal')) && !this.#store.hasFormer(record.id)
     const flushedCount = this.#records.findLastIndex(hasSeal) + 1
-    // Segments were flushed in order; copies of replicated ones are not.
+    // A standalone broker flushes its segments in order, so all before the last seal file are complete. A cluster node
+    // flushes its replicas in any order.
     const isFlushed = (record: CopyRecord, i: number) => hasSeal(record) || (i < flushedCount && !record.facts.isOnDisk)
     const sealed = this.#records.filter(isFlushed).map(record => this.#takeFlushed(record, names))
-    // What the journal still has of a sealed segment may go now. A killed process may have left its seal's name unsynced.
+    // The journal entries of a sealed segment may be freed now. Sync the folder first, because a killed process may
+    // have left the seal file's name unsynced.
     if (sealed.some(wasInJournal => wasInJournal))
       await this.#store.whenRoom(() => syncFolder(this.#store.io.disk, this.#folder))
     await this.#takeProducersOfSeal(this.#records.some(record => record.end === null && !record.facts.isOnDisk))
     for (const [i, record] of this.#records.entries())
       if (!isFlushed(record, i)) await this.#takeUnflushed(record, names)
-    // Before anything is flushed: checkpoints that are written meanwhile must say so, too.
+    // Mark suspect replicas before anything is flushed, because checkpoints written meanwhile must record it too.
     for (const copy of this.#copies) if (copy.end === null) copy.suspect(this.#isSuspect(copy))
     return {
       copies: this.#copies.sort((a, b) => a.base - b.base || a.id - b.id),
@@ -124,7 +129,7 @@ class Recovery {
     return segmentPath(this.#folder, record)
   }
 
-  /** Returns whether the journal had something of it. */
+  /** Adds a fully flushed replica. Returns whether the journal still had entries of it. */
   #takeFlushed(record: CopyRecord, names: ReadonlySet<string>): boolean {
     const wasInJournal = this.#store.discardFound(record.id)
     const { descriptors } = this.#store
@@ -138,7 +143,10 @@ class Recovery {
     return wasInJournal
   }
 
-  /** Producers as of the last sealed copy. `areNeeded`: a standalone node goes on with them, so they are worked out if need be. */
+  /**
+   * Loads the producer state at the end of the last sealed replica. With `areNeeded` (a standalone broker continues
+   * from that state), it is rebuilt from the records if necessary.
+   */
   async #takeProducersOfSeal(areNeeded: boolean): Promise<void> {
     const last = this.#copies.at(-1)
     if (last === undefined) return
@@ -177,7 +185,7 @@ class Recovery {
       aborted: found.aborted,
       ...(found.progress === null ? {} : { progress: found.progress, points: found.points }),
     })
-    // A row that is not the partition's first has no producers of its own: what is known already stays.
+    // A row other than the partition's first may have no producers of its own, so keep the state known so far.
     if (!isOnDisk) for (const state of found.producersInTable ?? []) putProducer(this.#flushedProducers, state)
     const { producers } = copy
     if (producers !== null) for (const state of found.producersSince) mergeProducer(producers, state)
@@ -185,7 +193,8 @@ class Recovery {
       await this.#takeRemoved(copy, found)
       return
     }
-    // What went straight to the file may have been cut off, or never been told of. It is cut now without a sync: a power loss may bring it back.
+    // The file may have leftover bytes of batches that bypassed the journal and were truncated or never checkpointed.
+    // They are removed now without a sync, so a power loss may bring them back.
     copy.mayHaveRest = hasFile && isOnDisk && (found.held !== null || this.#store.straight.areInCluster)
     if (!hasFile || (found.held?.end ?? 0) <= copy.progress.flushedEnd) found.held = null
     copy.hasFile = hasFile && (copy.progress.flushedBytes > 0 || found.held !== null)
@@ -199,14 +208,17 @@ class Recovery {
     this.#found.set(salvaged ?? copy, found)
   }
 
-  /** Nothing is here of it, or of what was before it: only an archive may know who wrote that. */
+  /**
+   * Whether this disk has nothing of the segment or of earlier ones, so that only the object store can know the
+   * producer state.
+   */
   #isNew({ base }: CopyRecord, { progress, batches, producersInTable }: FoundSegment): boolean {
-    // A checkpoint table has a row for it even while it waits for the archive.
+    // The checkpoint table has a row for the segment even while it waits for the producer state from the object store.
     const isUntold = (progress?.flushedEnd ?? base) === base && batches.length === 0 && producersInTable === null
     return isUntold && base > 0 && this.#copies.length === 0
   }
 
-  /** Files of a copy that was given up before this one began. */
+  /** Removes the files of a replica of this segment that was dropped before the current one was opened. */
   async #removeFormer(record: CopyRecord, { file }: DroppedCopy): Promise<void> {
     const { disk } = this.#store.io
     for (const ending of ['log', 'seal']) await disk.remove(`${this.#path(record)}.${ending}`)
@@ -214,7 +226,10 @@ class Recovery {
     file.pins--
   }
 
-  /** Its removal had begun, or it never had a file: of what the journal has of it only the producers matter. */
+  /**
+   * Handles a segment being deleted whose file is already gone or never existed. Its batches in the journal matter only
+   * for the producer state.
+   */
   async #takeRemoved(copy: SegmentCopy, found: FoundSegment): Promise<void> {
     for (const batch of found.batches) {
       const bytes = await this.#store.readFound(batch)
@@ -235,9 +250,9 @@ class Recovery {
   }
 
   /**
-   * Cuts what no checkpoint vouches for: the journal has it, or it was on its way to the file when the process ended, and nobody was
-   * told that it is durable. Where something is missing (the journal was damaged, a seal file is lost), or where the file is too short,
-   * returns a copy of what is sound in the file instead.
+   * Truncates the file to what checkpoints cover. Later bytes are either in the journal, or were being written when the
+   * process ended and were never acknowledged. If data is missing (corrupt journal, lost seal file) or the file is too
+   * short, returns a new replica with the file's valid batches instead. Otherwise returns null.
    */
   async #checkFile(copy: SegmentCopy, hasFile: boolean, found: FoundSegment): Promise<SegmentCopy | null> {
     const { flushedBytes, flushedEnd } = copy.progress
@@ -249,7 +264,7 @@ class Recovery {
     if (size > flushedBytes && !copy.facts.isOnDisk && this.#isMissed(copy, found, size)) {
       const kept = await this.#sound(copy, copy.progress, size)
       if (kept.flushedEnd > flushedEnd) {
-        // Perhaps nobody has synced it.
+        // The bytes beyond the checkpoint may never have been synced.
         await descriptors.use(copy.logPath, 'create', file => syncFile(file, copy.logPath))
         return this.#salvage(copy, kept, true)
       }
@@ -260,7 +275,7 @@ class Recovery {
     return null
   }
 
-  /** Whether a file of `size` bytes may be all that is left of something behind its checkpoint. */
+  /** Whether a file of `size` bytes may hold the only remaining copy of batches beyond its checkpoint. */
   #isMissed({ progress: { flushedEnd, flushedBytes }, end }: SegmentCopy, found: FoundSegment, size: number): boolean {
     if (end !== null && flushedEnd >= end) return false
     const isInJournal = found.batches.some(batch => batch.base === flushedEnd)
@@ -270,10 +285,13 @@ class Recovery {
     return size > bytes || !isInJournal
   }
 
-  /** The copy with what was kept of its file; what its checkpoint says beyond that is a hole. */
+  /**
+   * Builds a replica from the part of the file that was kept. Offsets that its checkpoint covers beyond that become a
+   * hole.
+   */
   #salvage(copy: SegmentCopy, kept: Progress, hasFile: boolean): SegmentCopy {
     const { progress } = copy
-    // What lies below the log start was being removed.
+    // Report nothing below the log start offset, because those records were being deleted.
     if ((copy.end ?? progress.flushedEnd) > this.#logStartOffset) this.#reportSalvage(copy, kept)
     const salvaged = new SegmentCopy({
       record: { ...copy, state: copy.end === null ? 'open' : 'sealed', bytes: 0, maxTimestamp: -1 },
@@ -304,13 +322,15 @@ class Recovery {
     )
   }
 
-  /** How far a file of `size` bytes is sound, from where `known` ends. */
+  /**
+   * Verifies a file of `size` bytes from the end of `known` on, and returns the progress up to its last valid batch.
+   */
   async #sound(copy: SegmentCopy, known: Progress, size: number): Promise<Progress> {
     const { descriptors } = this.#store
     const found: Found[] = []
     const range = { from: known.flushedBytes, fromOffset: known.flushedEnd, to: size as Position }
     await walkFile(copy, descriptors, range, one => {
-      // What was to go on in the next segment may have been on its way here.
+      // The file may also have batches beyond the sealed end, which belong to the next segment.
       if (copy.end !== null && endOf(one.header) > copy.end) return false
       found.push(one)
       return true
@@ -335,7 +355,8 @@ class Recovery {
   }
 
   async #load(log: PartitionLog): Promise<void> {
-    // Before the file is written on: a checkpoint of a longer file must not pass for one of this.
+    // Checkpoint salvaged files before writing to them, so that an old checkpoint of a longer file is not applied to
+    // the new contents.
     for (const copy of this.#salvaged) await log.saveProgress(copy)
     for (const [copy, found] of this.#found) {
       if (found.held !== null) await this.#loadHeld(log, copy, found.held)
@@ -343,7 +364,7 @@ class Recovery {
       for (const batch of found.batches) {
         while (lost[0] !== undefined && lost[0].base <= batch.base) this.#lack(copy, lost.shift()?.end)
         if (!this.#isNeeded(copy, batch)) continue
-        // Waits only where it must: there may be hundreds of thousands.
+        // Await only on a cache miss, because there may be hundreds of thousands of batches.
         this.#loadBatch(log, copy, batch, this.#store.keptFound(batch) ?? (await this.#store.readFound(batch)))
         if (this.#store.cache.pressure > loadPressureMax) await this.#makeRoom(log)
       }
@@ -360,8 +381,8 @@ class Recovery {
   }
 
   /**
-   * While what was found is flushed, one state goes through all copies of a node by itself, in the order of the log. From here on
-   * each has its own.
+   * Gives each replica its own producer state. Until now, all replicas of a standalone broker shared one state, which
+   * flushes during recovery advanced in log order.
    */
   #partProducers(log: PartitionLog): void {
     const state = this.#flushedProducers
@@ -376,7 +397,10 @@ class Recovery {
     }
   }
 
-  /** What the file has instead of the journal, behind what is certain. Where it is not as it was written the journal may still have it. */
+  /**
+   * Loads the held batches: those beyond the flushed end that the file has in place of the journal. If one is corrupt,
+   * the journal may still have it.
+   */
   async #loadHeld(log: PartitionLog, copy: SegmentCopy, held: Held): Promise<void> {
     const { flushedEnd, flushedBytes } = copy.progress
     const { descriptors } = this.#store
@@ -397,9 +421,9 @@ class Recovery {
     }
   }
 
-  /** What is not is let go. */
+  /** Whether the replica needs this batch from the journal. If not, the batch's journal file is unpinned. */
   #isNeeded(copy: SegmentCopy, batch: FoundBatch): boolean {
-    // What was not committed when the segment was sealed went on into the next one.
+    // Batches that were uncommitted when the segment was sealed moved to the next segment.
     const isBehindEnd = copy.end !== null && batch.base >= copy.end
     if (batch.end > copy.nextOffset && !isBehindEnd) return true
     batch.file.pins--
@@ -410,10 +434,10 @@ class Recovery {
     if (batch.base > copy.nextOffset) this.#hole(copy, batch.base)
     const header = readBatchHeaderOfRope(bytes)
     invariant(header !== null && header.baseOffset === batch.base, 'the journal was checked when it was read')
-    // No checkpoint says which release gave it its place.
+    // Without a checkpoint, the release that appended the batch is unknown, so its timestamps must be checked.
     if (this.#found.get(copy)?.progress === null && !areTimesSettled(header, bytes)) copy.doubtTimes()
     const cached = new CachedBatch(log, copy, header, batch.base, this.#store.cache.admit(bytes))
-    // Replay has pinned the file for it.
+    // The replay has already pinned the journal file for this batch.
     cached.file = batch.file
     this.#take(copy, cached)
   }
@@ -424,15 +448,19 @@ class Recovery {
     copy.noteReadable(batch)
   }
 
-  /** All below `to` was there once, and what follows keeps its offsets. What lay behind the copy's end was not committed when it was sealed. */
+  /**
+   * Records a hole up to `to`: those offsets once existed, and later batches keep their offsets. Offsets beyond the
+   * replica's sealed end were not committed, so they are not lost.
+   */
   #lack(copy: SegmentCopy, to: Offset | null = null): void {
     const end = Math.min(to ?? 0, copy.end ?? Number.POSITIVE_INFINITY) as Offset
     if (end > copy.nextOffset) this.#hole(copy, end)
   }
 
   /**
-   * On a full disk the rest comes into memory all the same, at most as much as the journal holds: the node starts, serves what it has, and takes
-   * nothing new before the flusher has had room. Only a node that runs can delete what is old.
+   * Flushes to relieve the cache. On a full disk, the remaining batches are loaded anyway, which takes at most the
+   * journal's size. The node then starts and serves reads, but accepts no appends until the flusher has free space. It
+   * must start, because only a running node can delete old data.
    */
   async #makeRoom(log: PartitionLog): Promise<void> {
     const { cache, io } = this.#store
@@ -446,7 +474,7 @@ class Recovery {
   }
 
   #hole(copy: SegmentCopy, to: Offset, from = copy.nextOffset): void {
-    // Below the log start nobody misses it: it was to be deleted.
+    // A loss below the log start offset is not reported, because those records were due for deletion.
     if (to > this.#logStartOffset) {
       const unless = this.#store.statesCopies ? ' unless another replica has them' : ''
       this.#report(
@@ -456,13 +484,13 @@ class Recovery {
     copy.noteHole({ from, to })
   }
 
-  /** Whether an open copy may have lost a tail that nobody can measure. */
+  /** Whether an open replica may have lost a tail of unknown length. */
   #isSuspect(active: SegmentCopy): boolean {
     const missedDamage = (this.#found.get(active)?.damageSeen ?? 0) < this.#store.damage
     return active.progress.suspect || missedDamage
   }
 
-  /** Reports a suspect partition. That its loss was accepted is remembered: the next start needs no telling. */
+  /** Reports a suspect partition. An accepted loss is checkpointed, so the next start does not need the flag again. */
   async #judge(log: PartitionLog, active: SegmentCopy): Promise<void> {
     if (!active.progress.suspect) return
     const accepted = this.#store.settings.acceptDataLoss
@@ -482,7 +510,10 @@ class Recovery {
   }
 }
 
-/** Batches may come before the metadata that tells of their segment, which may be behind again by now: they say the epoch themselves. */
+/**
+ * Reads the leader epoch from the file's first batch. Batches may arrive before the metadata of their segment, and
+ * after a restart the metadata may be behind again.
+ */
 function epochOf(copy: SegmentCopy, descriptors: Descriptors): Promise<LeaderEpoch> {
   return descriptors.use(copy.logPath, 'read', async file => {
     const bytes = Buffer.alloc(batchHeaderBytes)

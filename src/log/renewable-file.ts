@@ -1,6 +1,7 @@
 /**
- * A file of which the descriptor can be replaced. A sync that found no room is told to one descriptor once, and what it covered may be
- * gone: all of it is written again, through one that was opened afterwards.
+ * A file whose descriptor can be replaced. A sync that fails on a full disk reports the error once, to one descriptor,
+ * and the data that it covered may be lost. All of that data is then written again through a descriptor opened
+ * afterwards.
  */
 import type { Disk, DiskFile } from '../io/disk.ts'
 
@@ -25,7 +26,9 @@ export class RenewableFile implements DiskFile {
     return new RenewableFile(disk, path, await disk.open(path, mode))
   }
 
-  /** Only for whoever writes, and while no write is under way; reads end with the descriptor that they began with. */
+  /**
+   * Only the writer may call this, and only while no write is in flight. Reads in flight finish on the old descriptor.
+   */
   async renew(): Promise<void> {
     const file = await this.#disk.open(this.#path, 'write')
     const spent = this.#held
@@ -70,7 +73,10 @@ export class RenewableFile implements DiskFile {
   }
 }
 
-/** That a close fails says nothing new of a descriptor whose sync has failed. */
+/**
+ * Closes the descriptor if it has no readers. A close error is ignored, because the descriptor's sync has failed
+ * already.
+ */
 async function closeUnread({ file, readers }: Held): Promise<void> {
   if (readers === 0) await file.close().catch(() => {})
 }

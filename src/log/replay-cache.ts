@@ -1,9 +1,10 @@
 /**
- * Gives recovery the batches that it found in the journal, without a read for each. Short batches of thousands of partitions alternate
- * there, and recovery takes them partition by partition: reading each again took a third of such a start.
+ * Supplies recovery with the batches found in the journal, without one read for each. Short batches of thousands of
+ * partitions are interleaved there, while recovery takes them partition by partition. Reading each one again would take
+ * a third of such a start.
  *
- * The newest short batches stay in a ring of `bytes`. Those that were overwritten are read in windows, which also serve their neighbours.
- * If the windows serve too few, each batch is read alone.
+ * The newest short batches stay in a ring buffer of `bytes`. Overwritten ones are read from the journal in windows,
+ * which also serve neighboring batches. If the windows get too few hits, each batch is read alone.
  */
 import type { DiskFile } from '../io/disk.ts'
 
@@ -24,7 +25,7 @@ interface Window {
 export class ReplayCache {
   readonly #bytes: number
   #memory: Buffer | null = null
-  /** Keeps counting when the ring wraps. */
+  /** The write position in the ring. It keeps growing when the ring wraps. */
   #end = 0
   /** The most recently used comes last. */
   readonly #windows: Window[] = []
@@ -34,7 +35,7 @@ export class ReplayCache {
     this.#bytes = Math.floor(bytes)
   }
 
-  /** Copies it; the number to ask for it by. */
+  /** Copies a batch into the ring. Returns the position to pass to `get`. */
   keep(batch: Buffer): number {
     if (batch.length > Math.min(shortBytesMax, this.#bytes)) return notKept
     this.#memory ??= Buffer.allocUnsafeSlow(this.#bytes)
@@ -45,13 +46,16 @@ export class ReplayCache {
     return at
   }
 
-  /** Null where it is not here. The bytes stay as they are until more is kept. */
+  /** Returns null if the batch is not in the ring. The bytes stay valid until the next `keep`. */
   get(at: number, length: number): Buffer | null {
     if (at === notKept || this.#memory === null || this.#end - at > this.#bytes) return null
     return this.#memory.subarray(at % this.#bytes, (at % this.#bytes) + length)
   }
 
-  /** Fewer bytes than asked for where the file ends before. They stay as they are for as long as the caller holds them. */
+  /**
+   * Reads from a journal file. Returns fewer bytes than requested if the file ends earlier. The bytes are never
+   * overwritten.
+   */
   async read(file: DiskFile, position: number, length: number): Promise<Buffer> {
     if (length > shortBytesMax || this.#useless > uselessMax) return readUpTo(file, position, length)
     const known = this.#windows.findLastIndex(

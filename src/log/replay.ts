@@ -1,6 +1,6 @@
 /**
- * Works out producer state and transactions from a replica's batches, where its seal file is lost or was written without them. Only
- * batch headers and markers are read.
+ * Rebuilds producer state and transactions from a replica's batches, if its seal file is lost or was written without
+ * them. Only batch headers and markers are read.
  */
 import { systemCode, TidelogError } from '../base/errors.ts'
 import type { Offset, Position } from '../base/ids.ts'
@@ -14,10 +14,11 @@ import type { SegmentCopy } from './segment-copy.ts'
 import { TransactionScan } from './transaction-scan.ts'
 import { openAmong, type SegmentTransactions } from './transactions.ts'
 
-/** Rejects with CORRUPT where the marker of one of its transactions may be lost. */
+/** Rejects with CORRUPT if the marker of one of the segment's transactions may be lost. */
 export async function replayTransactions(copy: SegmentCopy, descriptors: Descriptors): Promise<SegmentTransactions> {
   const scan = new TransactionScan(copy.base)
-  // Taken together with the file's length, before the first wait: the flusher moves batches from here to there.
+  // Capture these together with the file's length, before the first `await`, because the flusher moves batches from
+  // memory to the file.
   const inMemory = Array.from(copy.batches.unflushed(), ({ header, base, body }) => {
     return [header.producerId, base, transactionPart(header, body)] as const
   })
@@ -42,8 +43,8 @@ export interface LocalLog {
 type Producers = readonly ProducerState[]
 
 /**
- * The producer state at the end of a flushed replica: from the newest seal file that states one, and the batches behind that, in at
- * most `replaysMax` segments. Null where this disk does not have what it takes.
+ * The producer state at the end of a flushed replica. It starts from the newest seal file that has one, and replays the
+ * batches after it in at most `replaysMax` segments. Returns null if this disk lacks the necessary data.
  */
 export async function producersAtEndOf(
   log: LocalLog,
@@ -68,7 +69,10 @@ export async function producersAtEndOf(
   return [...table.values()]
 }
 
-/** The same at the base of a sealed replica. It replays one segment at most, as a repair asks this of every segment. */
+/**
+ * The producer state at the base of a sealed replica. It replays at most one segment, because a repair calls this for
+ * every segment.
+ */
 export async function producersAtBaseOf(log: LocalLog, copy: SegmentCopy): Promise<Producers | null> {
   const atBase = copy.isFlushed ? (await statedBy(copy)).atBase : copy.facts.producersAtBase
   if (atBase !== null) return atBase
@@ -76,7 +80,7 @@ export async function producersAtBaseOf(log: LocalLog, copy: SegmentCopy): Promi
   return before === null ? producersAtStart(log, copy) : producersAtEndOf(log, before, 1)
 }
 
-/** Of a seal file: it is gone or corrupt, and will stay so. */
+/** Whether the error means that a file is permanently missing or corrupt. */
 export const isLost = (error: unknown): boolean =>
   systemCode(error) === 'ENOENT' || (error instanceof TidelogError && error.code === 'CORRUPT')
 
@@ -100,7 +104,7 @@ function copyBefore(log: LocalLog, { base }: SegmentCopy): SegmentCopy | null {
 const producersAtStart = ({ logStartOffset }: LocalLog, { base }: SegmentCopy): Producers | null =>
   base <= logStartOffset ? [] : null
 
-/** False where the marker of an open transaction may be lost, or the file is. */
+/** Returns false if the file is lost, or if the marker of an open transaction may be. */
 async function replayProducers(log: LocalLog, copy: SegmentCopy, table: ProducerTable): Promise<boolean> {
   let isKnown = true
   try {

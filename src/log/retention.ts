@@ -1,12 +1,18 @@
-/** Which of a partition's oldest segments have had their time. Decided here, purely; done by a command to the metadata. */
+/**
+ * The retention rule: decides which of a partition's oldest segments have expired. It is a pure function; a metadata
+ * command performs the deletion.
+ */
 import type { Offset } from '../base/ids.ts'
 
 export interface RetainedSegment {
   readonly base: Offset
-  /** Where the next one starts. */
+  /** The base offset of the next segment. */
   readonly end: Offset
   readonly bytes: number
-  /** -1 where no record has one; then its age is counted from when it was sealed, as Kafka does from the file's last change. */
+  /**
+   * -1 if no record has a timestamp. The age then counts from when the segment was sealed, as Kafka counts from the
+   * file's last change.
+   */
   readonly maxTimestamp: number
   readonly sealedAtMs: number
 }
@@ -19,9 +25,9 @@ export interface RetentionRules {
 }
 
 /**
- * The log start that the rules ask for, at least `logStartOffset`. `sealed` are the closed segments, the oldest first;
- * `openBytes` is what the open one holds. A segment goes when its newest record is too old, or when the rest alone is at
- * least as long as the limit.
+ * Returns the log start offset that retention calls for, at least `logStartOffset`. `sealed` lists the sealed segments,
+ * oldest first, and `openBytes` is the size of the open one. A segment expires when its newest record is too old, or
+ * when the remaining segments alone reach the size limit.
  */
 export function retainedFrom(
   sealed: readonly RetainedSegment[],

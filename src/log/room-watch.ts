@@ -1,19 +1,19 @@
-/** Looks at the disk's room now and then, so that a person hears of it before it is gone. */
+/** Checks the disk's free space periodically, so that the operator is warned before the disk is full. */
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskSpace } from '../io/disk.ts'
 import { journalFolder } from './journal-files.ts'
 
 const lookMs = 10_000
-/** Little is a twentieth of the disk, but no more than this, and no less than two journal files. */
+/** The warning threshold is a twentieth of the disk, but at most `littleBytesMax` and at least two journal files. */
 const littleShare = 0.05
 const littleBytesMax = 10 * 2 ** 30
-/** So much more than little must be free before it is told again. */
+/** Free space must rise to this multiple of the threshold before another warning is possible. */
 const calmFactor = 1.25
 
 export type Watched = 'data' | 'journal'
 
 export class RoomWatch {
-  /** Of the data directory, as of the last look that succeeded. */
+  /** The data directory's disk space, as of the last successful check. */
   space: DiskSpace | null = null
   readonly #disk: Disk
   readonly #clock: Clock
@@ -27,7 +27,7 @@ export class RoomWatch {
     disk: Disk
     clock: Clock
     journalFileBytes: number
-    /** Told once, until there is plenty again. */
+    /** Called once when free space falls below the threshold, and again only after it has recovered. */
     onLittle: (space: DiskSpace, of: Watched) => void
   }) {
     this.#disk = options.disk
@@ -46,7 +46,7 @@ export class RoomWatch {
   }
 
   async #look(): Promise<void> {
-    // What cannot be known is not warned of.
+    // If the free space cannot be determined, there is no warning.
     const space = await this.#disk.space().catch(() => null)
     const ofJournal = this.#disk.hasJournalApart ? await this.#disk.space(journalFolder).catch(() => null) : null
     if (this.#stopped) return

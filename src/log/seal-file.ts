@@ -1,9 +1,9 @@
 /**
- * The `.seal` file of a sealed segment (docs/formats/seal.md): its index in pages, then what the segment sums up to
- * (producers, holes, aborted transactions, the pages' directory), then a footer. It is written once, when the segment file is
- * complete and synced; its presence is what says so.
+ * The `.seal` file of a sealed segment (docs/formats/seal.md): its index in pages, then a summary of the segment
+ * (producers, holes, aborted transactions, the directory of pages), then a footer. It is written once, when the segment
+ * file is complete and synced, and its presence is the proof of that.
  *
- * A look-up reads at most one page: the directory, kept in memory, says which.
+ * An index lookup reads at most one page, which it finds through the directory in memory.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -56,23 +56,26 @@ export const sealBody = message({
     checksum: uint32,
     producers: array(producerTable),
     holes: array(holeTable),
-    /** Transactions whose abort marker is in the segment, in order of their markers; for readers of committed records. */
+    /** Transactions whose abort marker is in the segment, in marker order. Used for `read_committed` fetches. */
     aborted: array(abortedTable),
     /** First point of each index page. */
     pages: array(struct({ offset: int64, position: int64, maxTimestampBefore: int64, points: int32, crc: uint32 })),
     timesSettled,
-    /** Of a copy: where the segment began; null where that is not known here. */
+    /** For a replica: the producer state at the segment's base offset. Null if this node does not know it. */
     producersAtBase: tagged(1, 0, nullableArray(producerTable), null),
-    /** `producers` are all that there are. A copy may not know them. */
+    /** True if `producers` is complete. A replica may lack the producer state. */
     knowsProducers: tagged(2, 0, bool, true),
-    /** Of a segment that compaction made: below this nothing is in it that later records up to there had replaced. Else -1. */
+    /**
+     * For a compacted segment: below this offset, the segment has no record that a later record below this offset
+     * supersedes. -1 for other segments.
+     */
     cleanedTo: tagged(3, 0, int64, -1),
   },
 })
 
 export type SealBody = Body<typeof sealBody>
 
-/** Writes the file so that it is there whole or not at all. */
+/** Writes the file atomically. */
 export async function writeSealFile(
   disk: Disk,
   path: string,
@@ -131,12 +134,12 @@ export class SealFile {
     return this.#lastWhere(point => point.offset <= offset)
   }
 
-  /** The last point before which every timestamp is lower than the one asked for. */
+  /** The last point before which every timestamp is lower than `timestampMs`. */
   beforeTime(timestampMs: number): Promise<IndexPoint> {
     return this.#lastWhere(point => point.maxTimestampBefore < timestampMs)
   }
 
-  /** The first point behind a position. */
+  /** The first point after a file position. */
   async behind(position: Position): Promise<IndexPoint | null> {
     const isBehind = (point: { position: number }) => point.position > position
     const index = this.body.pages.findLastIndex(page => !isBehind(page))

@@ -1,14 +1,14 @@
 /**
- * What this node has of one segment: its file, its index and those of its batches that are in memory. (A segment is a stretch of a
- * partition's offsets, as the metadata has it; of a node by itself the copy is the segment.) Batches in memory are the tail: first
- * those already in the file (recent), then those that are not.
+ * This node's replica of one segment: its file, its index and its batches in memory. (A segment is a range of a
+ * partition's offsets in the metadata. A standalone broker has the only replica.) The batches in memory are the tail:
+ * first recent ones that the file already has, then those that it lacks.
  *
  *     base ............ flushedEnd ............ durableEnd ............ nextOffset
  *       in the file       in the journal          being written
  *              |<------------ batches in memory ----------------->|
  *
- * States: open (it takes batches, and what is not committed may be cut off), sealed (it has its end and never changes), flushed (its
- * seal file exists; the journal no longer matters to it).
+ * States: open (it accepts batches, and uncommitted ones may be truncated), sealed (its end is fixed and it never
+ * changes), flushed (its seal file exists, and it no longer needs the journal).
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -29,87 +29,97 @@ import { SealFile } from './seal-file.ts'
 import { type IndexPoint, SegmentIndex } from './segment-index.ts'
 import { type AbortedRange, noneKnown, openAmong, type SegmentTransactions, TailTransactions } from './transactions.ts'
 
-/** A copy as it is known before anybody looks at its file: by the journal and the checkpoint table, or by the metadata. */
+/**
+ * What is known about a replica before its file is read: from the journal and the checkpoint table, or from the
+ * metadata.
+ */
 export interface CopyRecord {
   readonly id: SegmentId
   readonly base: Offset
   /** Null while it is open. */
   readonly end: Offset | null
-  /** `deleting`: it lies below the log start, and its files may be gone. */
+  /** `deleting` means that the segment is below the log start offset, and its files may be gone. */
   readonly state: 'open' | 'sealing' | 'sealed' | 'deleting'
   readonly leaderEpoch: LeaderEpoch
   readonly createdAtMs: number
-  /** Of a sealed copy; 0 and -1 while it is open. */
+  /** `bytes` and `maxTimestamp` describe a sealed replica. They are 0 and -1 while it is open. */
   readonly bytes: number
   readonly maxTimestamp: number
   readonly facts: CopyFacts
-  /** See `SegmentCopy`. Left out for no. */
+  /** See `SegmentCopy.isCache`. Defaults to false. */
   readonly isCache?: boolean
 }
 
 const none = -1 as Offset
-/** Of an index that replaces a lost one. */
+/** The interval of an index that is rebuilt because the seal file is lost. */
 const indexAnewIntervalBytes = 4096
 
 export class SegmentCopy {
   readonly id: SegmentId
   readonly base: Offset
   /**
-   * The copy of a writer that is not a replica. The journal, the checkpoint table and backups know nothing of it. Its batches count as
-   * durable at once, so that the flusher moves the committed ones out of memory.
+   * True for a cache copy, kept by a writer that is not one of the segment's replicas. It does not appear in the
+   * journal, the checkpoint table or backups. Its batches count as durable at once, so that the flusher moves the
+   * committed ones out of memory.
    */
   readonly isCache: boolean
-  /** -1 for a copy that has no batch yet, and has not been told. */
+  /** -1 while the replica has no batch and has not been given the leader epoch. */
   leaderEpoch: LeaderEpoch
   readonly createdAtMs: number
-  /** What this node has promised about it. */
+  /** The replica's epochs, fence and sealed end, as this node has recorded them. */
   facts: CopyFacts
-  /** As of what the file holds: what checkpoints and the seal save. Null once the seal has them, and where nobody knows them. */
+  /**
+   * The producer state as of the end of the file, which checkpoints and the seal file save. Null if it is unknown, and
+   * once the seal file has it.
+   */
   producers: ProducerTable | null
-  /** Transactions whose abort marker is in the file. Like `producers`. */
+  /** Transactions whose abort marker is in the file. Saved and cleared together with `producers`. */
   aborted: AbortedRange[]
-  /** Null while nothing of it is in a transaction. */
+  /** Transaction state up to the newest batch. Null while the replica has no transactions. */
   #tail: TailTransactions | null = null
-  /** Of a copy with a seal file, whether that names transactions; null until it is read. */
+  /** For a replica with a seal file: whether that file lists aborted or open transactions. Null until it is read. */
   #sealNamesTransactions: boolean | null = null
-  /** Once somebody has asked. */
+  /** The transactions of a flushed replica, loaded on first use. */
   #transactionsOfFile: Promise<SegmentTransactions> | null = null
   #goesWithCommits: boolean | null = null
-  /** Path without the ending. */
+  /** The path of its files, without the extension. */
   readonly #path: string
   readonly #descriptors: Descriptors
   /** Null while it is open. */
   end: Offset | null
   nextOffset: Offset
-  /** Length with all that it was given. */
+  /** The size of all appended batches, durable or not. */
   bytes: Position = 0 as Position
   durableEnd: Offset
   durableBytes: Position = 0 as Position
   maxTimestamp = -1
   maxTimestampBase: Offset = none
-  /** Highest timestamp of all that it was given, durable or not. */
+  /** The highest timestamp of all appended batches, durable or not. */
   #maxTimestampGiven = -1
-  /** `maxTimestamp` knows the batches below it. */
+  /** `maxTimestamp` covers the batches below this offset. */
   #readableEnd: Offset = none
   /** What the segment file holds, synced. */
   progress: Progress
-  /** So much of that the next process will leave as it is: a checkpoint says so. */
+  /** The file length that a durable checkpoint covers. Crash recovery does not truncate below it. */
   vouchedBytes: Position
-  /** The folder knows the file's name, durably. */
+  /** True once the file exists and its name is durable. */
   hasFile = false
   isFlushed = false
-  /** Behind what it holds, its file may have what was not to be: a write there was refused. */
+  /** True if the file may have leftover bytes after its last valid batch, as after a failed write or a truncation. */
   mayHaveRest = false
-  /** Cuts of what the file has, which the journal does not say yet: until then what was cut off is alive, and stays there. */
+  /**
+   * The number of truncations of batches in the file that are not yet durable in the journal. Until they are, the
+   * truncated batches are still valid and must stay in the file.
+   */
   cutsUnderWay = 0
-  /** It was given up; nothing is written to it any more. */
+  /** True once the replica is dropped. Nothing is written to it any more. */
   isDropped = false
-  /** Readers at work; files of what was given up go when there is none. */
+  /** The number of active readers. A dropped replica's files are removed only when there is none. */
   #readers = 0
   #onUnread: (() => void) | null = null
   #index: SegmentIndex | null
   #seal: Promise<SealFile> | null = null
-  /** What the seal file sums up is known: read from there, or written there by this process. */
+  /** True if the seal file's summary is known, because this process has read or written it. */
   #knowsSummary = false
   readonly batches = new BatchesInMemory()
 
@@ -149,7 +159,7 @@ export class SegmentCopy {
     this.trackTransactions()
   }
 
-  /** One whose seal file exists: everything else is read from there on demand. */
+  /** Creates a replica whose seal file exists. Everything else is read from that file on demand. */
   static flushed(options: {
     record: CopyRecord
     path: string
@@ -166,7 +176,7 @@ export class SegmentCopy {
     copy.bytes = options.record.bytes as Position
     copy.durableBytes = copy.bytes
     copy.maxTimestamp = options.record.maxTimestamp
-    // The seal file knows better.
+    // A placeholder until the seal file is read.
     const timesSettled = false
     copy.progress = { ...copy.progress, flushedEnd: copy.end, flushedBytes: copy.bytes, timesSettled }
     if (options.seal !== null) copy.#adoptSeal(options.seal)
@@ -181,12 +191,15 @@ export class SegmentCopy {
     return `${this.#path}.seal`
   }
 
-  /** `progress` has the checksum of what the file holds; of one that was sealed before the start, once its seal is read. */
+  /**
+   * Whether `progress` has the checksum of the file's batches. For a replica that was sealed before this process
+   * started, that is true only after its seal file is read.
+   */
   get isSummedUp(): boolean {
     return !this.isFlushed || this.#knowsSummary
   }
 
-  /** It is kept, and its seal file is yet to be written. */
+  /** Whether the replica is not dropped and its seal file is not written yet. */
   get isUnflushed(): boolean {
     return !this.isFlushed && !this.isDropped
   }
@@ -196,20 +209,24 @@ export class SegmentCopy {
   }
 
   /**
-   * Whether the journal writes what is of it before the batches of producers. A start may learn late that a log has what groups commit: what
-   * was said first holds, since nothing may overtake what is under way of the same copy.
+   * Whether this replica's journal entries have the rank of offset commits, ahead of producers' batches. A starting
+   * node may learn late that a log holds offset commits. The first result is kept, because no entry may overtake queued
+   * entries of the same replica.
    */
   goesWithCommits(hasCommits: boolean): boolean {
     this.#goesWithCommits ??= hasCommits
     return this.#goesWithCommits
   }
 
-  /** Bytes that are durable in the journal and not yet in the file. What went straight there is in the file first. */
+  /**
+   * Bytes that are durable in the journal and not yet in the file. Never negative, although batches that bypass the
+   * journal reach the file before they are durable.
+   */
   get unflushedBytes(): number {
     return Math.max(0, this.durableBytes - this.progress.flushedBytes)
   }
 
-  /** How far the file is synced: what lies behind `progress` may yet be cut off. */
+  /** How far the file is synced. The part beyond `progress` may still be truncated. */
   get held(): { readonly end: Offset; readonly bytes: Position } {
     const last = this.batches.lastHeld
     if (last === undefined) return { end: this.progress.flushedEnd, bytes: this.progress.flushedBytes }
@@ -234,7 +251,7 @@ export class SegmentCopy {
     if (--this.#readers === 0) this.#onUnread?.()
   }
 
-  /** Runs `task` between the two. */
+  /** Runs `task` between `beginRead` and `endRead`. */
   async holding<T>(task: () => Promise<T>): Promise<T> {
     this.beginRead()
     try {
@@ -244,12 +261,12 @@ export class SegmentCopy {
     }
   }
 
-  /** Null if nothing reads it; else resolves when the last reader is done. */
+  /** Resolves when the last reader is done. Returns null if there is no reader. */
   untilUnread(): Promise<void> | null {
     return this.#readers === 0 ? null : new Promise(resolve => (this.#onUnread = resolve))
   }
 
-  /** Takes a batch as its newest; it is not durable yet. */
+  /** Appends a batch, which is not durable yet. */
   add(batch: CachedBatch): void {
     invariant(batch.base >= this.nextOffset, 'offsets rise within a segment')
     invariant(this.end === null || batch.end <= this.end, 'a sealed copy takes nothing behind its end')
@@ -262,14 +279,14 @@ export class SegmentCopy {
     this.#maxTimestampGiven = Math.max(this.#maxTimestampGiven, batch.header.maxTimestamp)
   }
 
-  /** A batch, the oldest that was not, is durable. */
+  /** Marks the oldest batch that was not durable yet as durable. */
   settle(batch: CachedBatch): void {
     invariant(batch.base >= this.durableEnd, 'batches become durable in order')
     this.durableEnd = batch.end
     this.durableBytes = (batch.position + batch.body.length) as Position
   }
 
-  /** A batch may be read from now on; where the topic is relaxed, that is before it is durable. */
+  /** Marks a batch as readable. With `tidelog.flush=relaxed`, that happens before it is durable. */
   noteReadable(batch: CachedBatch): void {
     if (batch.end > this.#readableEnd) this.#readableEnd = batch.end
     if (batch.header.maxTimestamp > this.maxTimestamp) {
@@ -278,7 +295,7 @@ export class SegmentCopy {
     }
   }
 
-  /** Readers see everything below `end`: other copies may have it on disk before this one. */
+  /** Marks everything below `end` as readable. Other replicas may have synced those batches before this one. */
   noteReadableTo(end: Offset): void {
     this.#tail?.settleTo(end)
     const from = Math.max(this.durableEnd, this.#readableEnd) as Offset
@@ -290,8 +307,8 @@ export class SegmentCopy {
   }
 
   /**
-   * Gives up everything from `end` on, which the file does not have. Returns the batches: their owner lets go of those that
-   * are durable; the others are still on their way to the journal.
+   * Truncates the replica to `end`, which must not be below the flushed end. Returns the removed batches. The caller
+   * releases the durable ones; the others are still being written to the journal.
    */
   cut(end: Offset): CachedBatch[] {
     invariant(end >= this.progress.flushedEnd, 'only what may be cut off is kept out of the file')
@@ -318,12 +335,15 @@ export class SegmentCopy {
     return cut
   }
 
-  /** Durable batches below `limit` that the file lacks, oldest first; at least one if there is any, then up to `bytesMax`. */
+  /**
+   * Returns durable, unflushed batches below `limit`, oldest first: at least one if there is any, and otherwise up to
+   * `bytesMax` in total.
+   */
   nextRun(bytesMax: number, limit = this.durableEnd): CachedBatch[] {
     return this.batches.nextRun(bytesMax, Math.min(limit, this.durableEnd) as Offset)
   }
 
-  /** A run is in the file, synced. The caller tells the cache and lets go of the journal. */
+  /** Records that a run is in the file and synced. The caller notifies the cache and unpins the journal files. */
   noteFlushed(run: readonly CachedBatch[]): void {
     let { checksum, maxTimestamp, maxTimestampBase, records, flushedBytes, flushedEnd } = this.progress
     for (const batch of run) {
@@ -342,7 +362,10 @@ export class SegmentCopy {
     this.progress = { ...this.progress, checksum, maxTimestamp, maxTimestampBase, records, flushedBytes, flushedEnd }
   }
 
-  /** The producers as of what the file holds are known, or known anew: what follows from them and from the batches behind. */
+  /**
+   * Rebuilds the transaction state from `producers` and the unflushed batches. Called whenever `producers` is set or
+   * replaced.
+   */
   trackTransactions(): void {
     const open = openAmong(this.producers?.values() ?? [])
     this.#tail = open.length === 0 ? null : new TailTransactions(open)
@@ -355,25 +378,26 @@ export class SegmentCopy {
     this.#tail.note(transactionPart(header, body), header.producerId, base)
   }
 
-  /** Up to where it is stable, of a log that is committed up to `committed`. */
+  /** The last stable offset, given that the log is committed up to `committed`. */
   stableEnd(committed: Offset): Offset {
     return this.#tail?.stableEnd(committed) ?? committed
   }
 
-  /** False: no transaction was aborted in it, and none is open at its end. */
+  /** False only if the segment is known to have no aborted transaction, and none open at its end. */
   get mayNameTransactions(): boolean {
     if (this.isFlushed) return this.#sealNamesTransactions !== false
     return this.producers === null || this.#tail !== null || this.aborted.length > 0
   }
 
-  /** Of a copy without a seal file. */
+  /** The number of aborted transactions. Valid only while the replica has no seal file. */
   get abortedCount(): number {
     return this.aborted.length + (this.#tail?.aborted.length ?? 0)
   }
 
   async transactions(): Promise<SegmentTransactions> {
     if (!this.mayNameTransactions) return noneKnown
-    // Without producer state the flusher cannot tell where an aborted transaction began, and notes none.
+    // Without producer state, the flusher cannot know where an aborted transaction began and records none, so scan the
+    // batches.
     if (!this.isFlushed && this.producers === null) return replayTransactions(this, this.#descriptors)
     if (!this.isFlushed)
       return { aborted: [...this.aborted, ...(this.#tail?.aborted ?? [])], open: this.#tail?.open ?? [] }
@@ -396,25 +420,25 @@ export class SegmentCopy {
     return replayTransactions(this, this.#descriptors)
   }
 
-  /** Offsets `[from, to)` are lost. Whoever reads there is told. */
+  /** Records that the offsets `[from, to)` are lost. Reads there return an error. */
   noteHole(hole: Hole): void {
     invariant(hole.from >= this.base && hole.from < hole.to, 'a hole lies in its segment')
     const { holes } = this.progress
     const last = holes.at(-1)
-    // Holes that touch are one: a reader expects the next batch at the end of the hole that it meets.
+    // Merge adjacent holes, because a reader expects the next batch at the end of the hole that it meets.
     const joined = last?.to === hole.from ? [...holes.slice(0, -1), { from: last.from, to: hole.to }] : [...holes, hole]
     this.progress = { ...this.progress, holes: joined }
     this.nextOffset = hole.to
     this.durableEnd = hole.to
   }
 
-  /** Nothing lies between the flushed end and a hole's end: the file is as far as it will come. */
+  /** Advances the flushed end over a trailing hole, which has no bytes to flush. */
   skipToDurable(): void {
     invariant(this.unflushedBytes === 0, 'only what has no bytes is skipped')
     this.progress = { ...this.progress, flushedEnd: this.durableEnd }
   }
 
-  /** Headers of its batches may state another highest timestamp than their records have. */
+  /** Records that the batch headers may state a different maximum timestamp than their records have. */
   doubtTimes(): void {
     this.progress = { ...this.progress, timesSettled: false }
   }
@@ -436,12 +460,15 @@ export class SegmentCopy {
     return (await this.#lookup()).beforeTime(timestampMs)
   }
 
-  /** The first index point behind a position. */
+  /** The first index point after a file position. */
   async pointBehind(position: Position): Promise<IndexPoint | null> {
     return (await this.#lookup()).behind(position)
   }
 
-  /** The index in memory, else the seal file; where that is lost, an index made anew out of the segment file. */
+  /**
+   * Returns the index in memory, or else the seal file. If the seal file is lost, rebuilds the index from the segment
+   * file.
+   */
   async #lookup(): Promise<SegmentIndex | SealFile> {
     if (this.#index !== null) return this.#index
     try {
@@ -455,7 +482,7 @@ export class SegmentCopy {
 
   async #indexAnew(): Promise<SegmentIndex> {
     const index = new SegmentIndex(this.base, indexAnewIntervalBytes)
-    // Look-ups of the walk itself begin at the origin.
+    // Install an empty index meanwhile, so that lookups by the scan itself do not recurse.
     this.#index = new SegmentIndex(this.base, indexAnewIntervalBytes)
     let maxTimestampBefore = -1
     const range = { from: 0 as Position, fromOffset: this.base, to: this.progress.flushedBytes }
@@ -485,7 +512,7 @@ export class SegmentCopy {
     }
   }
 
-  /** The seal file exists: the index in memory is let go. */
+  /** Called once the seal file exists. Releases the index and the producer state in memory. */
   becomeFlushed(): void {
     invariant(this.end === this.progress.flushedEnd, 'a sealed segment is flushed when its file reaches its end')
     this.#sealNamesTransactions = this.mayNameTransactions

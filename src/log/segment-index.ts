@@ -1,10 +1,10 @@
 /**
- * The sparse index of one segment: points at batch borders. A point says which offset starts at which byte, and the highest
- * timestamp before it; so one table serves look-ups by offset and by time.
+ * The sparse index of one segment, with points at batch boundaries. A point gives an offset, its file position, and the
+ * highest timestamp before it, so one table serves lookups by offset and by time.
  *
- * Points are dense (`index.interval.bytes`) where this process saw the batches go by, and as coarse as the checkpoints where
- * it did not (a segment that was open when the process before this one ended). A look-up always ends in a scan from the
- * point found, so coarse only means a longer scan.
+ * Points are dense (`index.interval.bytes`) for batches that this process appended. They are as sparse as the
+ * checkpoints for the part of an open segment that an earlier process wrote. A lookup always ends with a scan from the
+ * point found, so a sparse index only means a longer scan.
  */
 import type { Offset, Position } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -30,19 +30,19 @@ export class SegmentIndex {
     return this.#points
   }
 
-  /** Notes a batch border if the last point is far enough behind. */
+  /** Adds a point if it is at least the index interval after the last one. */
   note(point: IndexPoint): void {
     const last = this.#points.at(-1) as IndexPoint
     if (point.position - last.position < this.#intervalBytes) return
     this.#points.push(point)
   }
 
-  /** Forgets what lies at or behind an offset, which is cut off. */
+  /** Removes the points at or after `offset`, when the segment is truncated. */
   cut(offset: Offset): void {
     while (this.#points.length > 1 && (this.#points.at(-1) as IndexPoint).offset >= offset) this.#points.pop()
   }
 
-  /** Fills a coarse stretch with the points that a scan found. */
+  /** Fills a gap in the index with the points that a scan found. */
   insert(points: readonly IndexPoint[]): void {
     if (points.length === 0) return
     const known = new Set(this.#points.map(point => point.position))
@@ -55,30 +55,33 @@ export class SegmentIndex {
     return this.#lastWhere(point => point.offset <= offset)
   }
 
-  /** The last point before which every timestamp is lower than the one asked for. */
+  /** The last point before which every timestamp is lower than `timestampMs`. */
   beforeTime(timestampMs: number): IndexPoint {
     return this.#lastWhere(point => point.maxTimestampBefore < timestampMs)
   }
 
-  /** The first point behind a position. */
+  /** The first point after a file position. */
   behind(position: Position): IndexPoint | null {
     return this.#points.find(point => point.position > position) ?? null
   }
 
-  /** Stretches longer than `bytes` between points, up to `end`. */
+  /** The gaps between points that are longer than `bytes`, up to position `end`. */
   gaps(bytes: number, end: Position): { from: IndexPoint; to: Position }[] {
     return this.#points
       .map((from, i) => ({ from, to: this.#points[i + 1]?.position ?? end }))
       .filter(gap => gap.to - gap.from.position > bytes)
   }
 
-  /** At most `count` points, evenly thinned: what a checkpoint keeps of an open segment's index. */
+  /** At most `count` evenly spaced points. A checkpoint keeps these of an open segment's index. */
   thinned(count: number): IndexPoint[] {
     const step = Math.ceil(this.#points.length / count)
     return this.#points.filter((_, i) => i % step === 0)
   }
 
-  /** The last point that satisfies what holds for a prefix of all points, and always for the first. */
+  /**
+   * Binary search for the last point that satisfies `holds`, which must be true for a prefix of the points. Falls back
+   * to the first point.
+   */
   #lastWhere(holds: (point: IndexPoint) => boolean): IndexPoint {
     let low = 0
     let high = this.#points.length

@@ -1,4 +1,7 @@
-/** What a copy comes to up to an offset: what the record of the chain states of it when it is sealed, and copies are checked by. */
+/**
+ * Summarizes a replica up to an offset. The segment chain records this summary when the segment is sealed, and replicas
+ * are verified against it.
+ */
 import { crc32c } from '../base/crc32c.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import { peekRope } from '../base/rope.ts'
@@ -14,7 +17,10 @@ export interface SegmentSummary {
   readonly checksum: number
 }
 
-/** Out of memory, where what the file holds ends at or below `end` and is summed up; else null. */
+/**
+ * Computes the summary without reading the file. Returns null if the flushed end is beyond `end`, or if the file's
+ * checksum is not loaded.
+ */
 export function segmentSummary(copy: SegmentCopy, end: Offset): SegmentSummary | null {
   const { progress } = copy
   if (end === copy.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
@@ -33,7 +39,9 @@ export function segmentSummary(copy: SegmentCopy, end: Offset): SegmentSummary |
   return { bytes, maxTimestamp, checksum }
 }
 
-/** Out of the file, for an end within it. Null where that cannot be read whole. */
+/**
+ * Computes the summary by reading the file, for an `end` within it. Returns null if a batch up to `end` is unreadable.
+ */
 export async function summaryOfFile(
   copy: SegmentCopy,
   descriptors: Descriptors,

@@ -1,16 +1,18 @@
 /**
- * Large runs are written once: when more comes in than the journal gets done, they go straight to their segment file, and the journal only says
- * how far that has come, as after any flush. They are durable when the file is synced and then its checkpoint, and a start needs to know
- * nothing new.
+ * Lets large batches bypass the journal, so that they are written only once. When the journal falls behind, they go
+ * straight to their segment file, and the journal records only a checkpoint, as after any flush. They are durable once
+ * the file and then the checkpoint are synced, so crash recovery needs no special case.
  *
- *     appended ──► in line ──► file, synced ──► checkpoint in the journal, synced ──► durable
+ *     appended ──► queued ──► file, synced ──► checkpoint in the journal, synced ──► durable
  *
- * A large batch begins a line for its copy. All that comes after it stands in that line, too, large or small, so that a copy's batches become
- * durable in order; what came before it, to the journal, is waited for. When what has gathered is not worth another run, it goes to the
- * journal, and so does everything when the disk has no room.
+ * A large batch starts a queue (`Line`) for its replica. All later batches, large or small, join that queue, so that a
+ * replica's batches become durable in order. The queue first waits for earlier batches that went to the journal. When
+ * too little is queued to be worth another run, it goes to the journal instead. So does everything when the disk is
+ * full.
  *
- * In a cluster what is in the file may yet be cut off: its checkpoint tells what is certain from what the file merely holds. Whatever else is
- * said of such a copy, a cut first of all, comes behind its batches in the journal: it ends the line.
+ * In a cluster, batches in the file may still be truncated, so the checkpoint separates the committed part from the
+ * part that the file merely holds. Any other journal entry about such a replica, above all a truncation, must follow
+ * its batches in the journal, and therefore ends the queue.
  */
 import { isPassing } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
@@ -20,22 +22,28 @@ import type { PartitionLog } from './partition-log.ts'
 import type { SegmentCopy } from './segment-copy.ts'
 
 export interface StraightSettings {
-  /** A batch of this length begins a line, and so much is worth another run. */
+  /** A batch of this size starts a queue, and this many queued bytes are worth another run. */
   readonly bytesMin: number
-  /** What is gathered for one run; a single batch may be longer. */
+  /** The most bytes in one run. A single batch may be longer. */
   readonly runBytesMax: number
-  /** So much has to wait to be durable. Less is so sooner in the journal, with one sync for all partitions. */
+  /**
+   * The bypass starts only when this many bytes are waiting to become durable. With less, the journal is faster,
+   * because it needs one sync for all partitions.
+   */
   readonly waitingBytesMin: number
-  /** Also in a cluster. Left out for no; what a file holds already is read in either case. */
+  /**
+   * Enables the bypass on cluster nodes; defaults to false. Recovery reads batches that a file already holds in either
+   * case.
+   */
   readonly inCluster?: boolean
 }
 
 export interface StraightGround {
-  /** The disk is full, or the journal waits for a file. */
+  /** Whether the disk is full or the journal is waiting for a file. */
   isShort(): boolean
-  /** Takes an entry to the journal, as if it had just come. */
+  /** Appends an entry to the journal, as if it had just arrived. */
   toJournal(entry: JournalEntry): void
-  /** Memory may be let go. */
+  /** Called when cache memory may have become free. */
   onProgress(): void
   fail(error: unknown): void
 }
@@ -44,30 +52,39 @@ interface Line {
   readonly log: PartitionLog
   readonly copy: SegmentCopy
   waiting: CachedBatch[]
-  /** What was said of the copy during a write, and all that came behind it: the journal gets it when the line ends. */
+  /**
+   * A journal entry about the replica that arrived during a write, and all entries and batches after it. They go to the
+   * journal when the queue ends.
+   */
   rest: JournalEntry[] | null
   isWriting: boolean
 }
 
-/** More files at a time would take all of the system's threads from the journal. */
+/** More concurrent file writes would leave no I/O thread for the journal. */
 const writesMax = 3
-/** A first run takes along what the file lacks before it: where that is more than so many runs, the flusher goes first. */
+/**
+ * The first run also writes the earlier batches that the file lacks. If those exceed this many runs, the flusher must
+ * write them first.
+ */
 const backlogRunsMax = 2
 
 export class StraightRuns {
   readonly #settings: StraightSettings | null
   readonly #ground: StraightGround
-  /** Whoever has waited longest is first. A copy that takes the place of one that was given up stands behind it: the journal keeps their order. */
+  /**
+   * The queue that has waited longest comes first. Keyed by segment, so a replica that replaces a dropped one queues
+   * behind it, and the journal keeps their order.
+   */
   readonly #lines = new Map<SegmentId, Line>()
-  /** Copies that may end before their newest batches. */
+  /** Replicas that may be sealed before their newest batches. */
   readonly #ending = new WeakSet<SegmentCopy>()
-  /** Of all batches that are not durable yet, in whatever way they go. */
+  /** The size of all batches that are not durable yet, whether or not they bypass the journal. */
   #waitingBytes = 0
   #writes = 0
   #isClosed = false
   #hasFailed = false
   #onIdle: (() => void) | null = null
-  /** Written since the start. */
+  /** Bytes written past the journal since the start. */
   bytes = 0
 
   constructor(settings: StraightSettings | null, ground: StraightGround) {
@@ -83,12 +100,15 @@ export class StraightRuns {
     return this.#lines.size > 0
   }
 
-  /** Nobody else writes to the file of such a copy, or of the one that takes its place. */
+  /**
+   * Whether the segment has a queue. No other code may then write to this replica's file, or to that of its
+   * replacement.
+   */
   has(copy: SegmentCopy): boolean {
     return this.#lines.has(copy.id)
   }
 
-  /** Takes the newest batch of a copy, or leaves it to the journal. */
+  /** Queues a replica's newest batch for the bypass. Returns false if the caller should append it to the journal. */
   take(log: PartitionLog, copy: SegmentCopy, batch: CachedBatch): boolean {
     this.#waitingBytes += batch.body.length
     let line = this.#lines.get(copy.id)
@@ -103,7 +123,7 @@ export class StraightRuns {
     return true
   }
 
-  /** Brings to the journal what is said of a copy, behind the batches that it was given before. */
+  /** Appends an entry about a replica to the journal, after the replica's earlier batches. */
   say(copy: SegmentCopy, note: JournalEntry): void {
     const line = this.#lines.get(copy.id)
     if (line?.isWriting === true) {
@@ -124,7 +144,7 @@ export class StraightRuns {
     return backlogBytes <= settings.runBytesMax * backlogRunsMax && log.flush.mayGoStraight(copy)
   }
 
-  /** Whatever way it went. */
+  /** Called for every durable batch, whether or not it bypassed the journal. */
   batchDurable(batch: CachedBatch): void {
     this.#waitingBytes -= batch.body.length
     if (this.#lines.has(batch.copy.id)) this.look()
@@ -134,7 +154,10 @@ export class StraightRuns {
     this.#ground.onProgress()
   }
 
-  /** Begins what can begin: a file has been written, or what was in front of a line is durable. */
+  /**
+   * Starts the writes that are ready. Called when a write has ended, or when the batches ahead of a queue have become
+   * durable.
+   */
   look(): void {
     for (const line of this.#lines.values()) {
       if (this.#writes >= writesMax) return
@@ -143,8 +166,9 @@ export class StraightRuns {
   }
 
   /**
-   * Whether the segment may end at `end`, although there is more: on a node by itself not when that is in the file, or on its way there. If so,
-   * nothing more of the copy goes straight to it: what is behind the end will be cut off here, and go on in the next segment.
+   * Whether the segment may be sealed at `end` although it has later batches. A standalone broker may not do so if they
+   * are in the file or being written to it. After a true result, no more of the replica's batches bypass the journal:
+   * those beyond `end` will be truncated here and move to the next segment.
    */
   mayEnd(copy: SegmentCopy, end: Offset): boolean {
     const line = this.#lines.get(copy.id)
@@ -156,20 +180,20 @@ export class StraightRuns {
   }
 
   /**
-   * The journal has no file for what comes next. Nothing may wait here for something that is in its queue: the flusher passes over such copies,
-   * and they may be what its files are needed for.
+   * Called when the journal is out of files. Ends the queues that wait for a batch in the journal's queue. The flusher
+   * skips replicas that have a queue, and they may be the ones that pin the journal's files.
    */
   giveWay(): void {
     for (const line of [...this.#lines.values()]) if (!line.isWriting && !isNext(line)) this.#leave(line)
   }
 
-  /** The copy was given up: its turn would never come, and the journal settles what waits for it. */
+  /** Ends the queue of a dropped replica, which would never be written. The journal completes its queued batches. */
   forget(copy: SegmentCopy): void {
     const line = this.#lines.get(copy.id)
     if (line !== undefined && !line.isWriting) this.#leave(line)
   }
 
-  /** Resolves when no file is written any more; what has not begun is the journal's. */
+  /** Resolves when no file write is in flight. Batches whose write has not started go to the journal. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const line of [...this.#lines.values()]) if (!line.isWriting) this.#leave(line)
@@ -185,15 +209,16 @@ export class StraightRuns {
       await line.log.flush.writeStraight(line.copy, run)
       this.bytes += bytesOf(run)
     } catch (error) {
-      // The line stays as it is: nothing that comes behind what is lost may ever be durable.
+      // Leave the queue blocked, because no batch after a lost one may ever become durable.
       if (!isPassing(error)) return this.#fail(error)
-      // A full disk passes: the journal waits for that, and the flusher writes the file anew.
+      // A full disk is transient. The batches go to the journal, which waits for space, and the flusher writes the file
+      // again.
       isRefused = true
       line.waiting.unshift(...run)
     }
     line.isWriting = false
     this.#writes--
-    // The others had to wait.
+    // Move this queue to the back, because the others had to wait.
     this.#lines.delete(line.copy.id)
     this.#lines.set(line.copy.id, line)
     if (isRefused || !this.#isWorthMore(line)) this.#leave(line)
@@ -229,10 +254,13 @@ export class StraightRuns {
     return run
   }
 
-  /** Ends a line. The journal keeps the order: it has the checkpoint of the last run already. */
+  /**
+   * Ends a queue and hands its contents to the journal. The order is kept, because the journal already has the
+   * checkpoint of the last run.
+   */
   #leave({ log, copy, waiting, rest }: Line): void {
     this.#lines.delete(copy.id)
-    // What a stop in order gives to the journal comes before what follows it there.
+    // At a graceful shutdown, the held batches must reach the journal before the batches that follow them.
     if (this.#isClosed && copy.facts.isOnDisk && copy.held.end < copy.nextOffset) log.flush.giveHeld(copy)
     for (const batch of waiting) this.#ground.toJournal(batch)
     for (const entry of rest ?? []) this.#ground.toJournal(entry)
@@ -240,7 +268,7 @@ export class StraightRuns {
   }
 }
 
-/** All before it is in the file, or durable in the journal. */
+/** Whether everything before the queue's first batch is in the file, or durable in the journal. */
 function isNext({ copy, waiting }: Line): boolean {
   const [first] = waiting
   return first !== undefined && first.base <= Math.max(copy.durableEnd, copy.held.end)

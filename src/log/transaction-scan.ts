@@ -1,8 +1,10 @@
 /**
- * Works out the transactions of a stretch of the log from its batches alone, for when the producer state at its start is not known.
+ * Derives the transactions of a range of the log from its batches alone, for when the producer state at its start is
+ * unknown.
  *
- * A producer's first marker in the stretch may end a transaction that began before it, so that transaction is taken to begin at the
- * stretch's base. A reader that comes from an earlier stretch knows the real beginning (`engine/partition/transactions.ts`).
+ * A producer's first marker in the range may end a transaction that began earlier, so that transaction is assumed to
+ * begin at the range's base offset. A reader that comes from an earlier range knows the real first offset
+ * (`engine/partition/transactions.ts`).
  */
 import type { Offset } from '../base/ids.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
@@ -10,11 +12,11 @@ import type { AbortedRange, OpenRange, SegmentTransactions } from './transaction
 
 export class TransactionScan {
   readonly #base: Offset
-  /** The first record seen of each open transaction. */
+  /** For each open transaction, the offset of its first record seen so far. */
   readonly #open = new Map<number, Offset>()
   readonly #ended = new Set<number>()
   readonly #aborted: AbortedRange[] = []
-  /** The aborted transactions with a record in the stretch, from the first such record on. */
+  /** The aborted transactions that have a record in the range, each starting at the first such record. */
   readonly #seenAborted: AbortedRange[] = []
   #hasGap = false
   #isOutcomeLost = false
@@ -45,13 +47,16 @@ export class TransactionScan {
     this.#open.clear()
   }
 
-  /** Null where the outcome of a transaction with records in the stretch may have been in a gap. */
+  /** Null if a gap may have contained the marker of a transaction with records in the range. */
   get found(): SegmentTransactions | null {
     if (this.#isOutcomeLost) return null
     return { aborted: this.#aborted, open: this.#openRanges, ended: this.#ended, hasGap: this.#hasGap }
   }
 
-  /** Whether `stated` has every abort that the markers show and, if the stretch ends its segment, every transaction still open. */
+  /**
+   * Whether `stated` lists every abort that the markers show and, if the range ends its segment, every transaction that
+   * is still open.
+   */
   agreesWith(stated: SegmentTransactions, endsSegment: boolean): boolean {
     const firstByMarker = new Map(stated.aborted.map(range => [range.lastOffset, range.firstOffset]))
     const isAbortStated = ({ firstOffset, lastOffset }: AbortedRange) =>

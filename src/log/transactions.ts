@@ -1,7 +1,8 @@
 /**
- * Transactions in one copy of a segment. What the file holds is known with its producers, and lies where they do: in checkpoints and in
- * the seal file. `TailTransactions` knows the rest, up to the newest batch, and from which offset on records are unstable: their
- * transaction is open, or its marker is not committed.
+ * The transactions of one segment replica. Those in the segment file are tracked with its producer state, and stored
+ * with it in checkpoints and the seal file. `TailTransactions` tracks the rest, up to the newest batch. It also
+ * computes the offset from which records are unstable, because their transaction is open or its marker is not
+ * committed.
  */
 import type { Offset } from '../base/ids.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
@@ -13,25 +14,29 @@ export interface OpenRange {
 }
 
 export interface AbortedRange extends OpenRange {
-  /** Of the marker, which may lie in a later segment than the first record. */
+  /** The offset of the abort marker, which may be in a later segment than the first record. */
   readonly lastOffset: Offset
 }
 
 export interface SegmentTransactions {
-  /** Those whose marker is in the segment, in order of their markers. */
+  /** The aborted transactions whose marker is in the segment, in marker order. */
   readonly aborted: readonly AbortedRange[]
-  /** At the segment's end, in order of their first offsets. */
+  /** The transactions that are open at the segment's end, sorted by first offset. */
   readonly open: readonly OpenRange[]
   /**
-   * Set where the lists were worked out from the batches alone (`transaction-scan.ts`), and so lack what was open at the beginning: the
-   * producers with a marker here. Any other producer that was in a transaction before still is.
+   * The producers with a marker in this segment. Set only if the lists were derived from the batches alone
+   * (`transaction-scan.ts`), and so lack the transactions that were open at the start. Any other producer that was in a
+   * transaction before is still in it.
    */
   readonly ended?: ReadonlySet<number>
-  /** With `ended`: batches are missing, which may include the marker of a transaction that was open at the beginning. */
+  /**
+   * Set together with `ended`. True if batches are missing, which may include the marker of a transaction that was open
+   * at the start.
+   */
   readonly hasGap?: boolean
 }
 
-/** Of a stretch that is known to have no aborted and no open transaction. */
+/** The value for a range that is known to have no aborted and no open transaction. */
 export const noneKnown: SegmentTransactions = { aborted: [], open: [] }
 
 export function openAmong(producers: Iterable<ProducerState>): OpenRange[] {
@@ -41,14 +46,16 @@ export function openAmong(producers: Iterable<ProducerState>): OpenRange[] {
   return open.sort(byFirstOffset)
 }
 
-/** The transaction that a batch aborts, by what was known of its producer before. */
+/**
+ * Returns the transaction that a batch aborts, based on the producer state before that batch. Null if it aborts none.
+ */
 export function abortedBy(
   producers: ProducerTable | null,
   { producerId, base, part }: { readonly producerId: number; readonly base: Offset; readonly part: TransactionPart },
 ): AbortedRange | null {
   if (part === null || part === 'records' || part.isCommit) return null
   const firstOffset = producers?.get(producerId)?.transactionStart ?? -1
-  // A batch that recovery meets twice may have a later transaction behind it.
+  // If recovery sees a marker twice, the producer state may already show a later transaction.
   return firstOffset < 0 || firstOffset >= base
     ? null
     : { producerId, firstOffset: firstOffset as Offset, lastOffset: base }
@@ -61,11 +68,11 @@ interface EndedRange extends AbortedRange {
 }
 
 export class TailTransactions {
-  /** First offsets by producer, in their order. */
+  /** The first offset of each producer's open transaction, in offset order. */
   #open: Map<number, Offset>
-  /** Markers that may still be cut off, in order. */
+  /** Ended transactions whose marker may still be truncated, in marker order. */
   readonly #ended: EndedRange[] = []
-  /** Where the file does not have the marker yet. */
+  /** Aborted transactions whose marker is not in the file yet. */
   readonly #aborted: AbortedRange[] = []
 
   constructor(open: readonly OpenRange[]) {
@@ -92,7 +99,7 @@ export class TailTransactions {
     }
   }
 
-  /** What lies at or behind `end` is given up, and with it the markers there. */
+  /** Undoes the batches and markers at or after `end`, which are truncated. */
   cut(end: Offset): void {
     const open = this.open.filter(({ firstOffset }) => firstOffset < end)
     for (let last = this.#ended.at(-1); last !== undefined && last.lastOffset >= end; last = this.#ended.at(-1)) {
@@ -103,17 +110,17 @@ export class TailTransactions {
     this.#open = mapOf(open.sort(byFirstOffset))
   }
 
-  /** Everything below is committed. */
+  /** Called when everything below `committed` is committed. */
   settleTo(committed: Offset): void {
     dropBelow(this.#ended, committed)
   }
 
-  /** The file has everything below, and its producers know of it. */
+  /** Called when everything below `end` is in the file and in the file's producer state. */
   flushedTo(end: Offset): void {
     dropBelow(this.#aborted, end)
   }
 
-  /** Up to where a log is stable that is committed up to `committed`. */
+  /** The last stable offset, given that the log is committed up to `committed`. */
   stableEnd(committed: Offset): Offset {
     this.settleTo(committed)
     const [oldest] = this.#open.values()

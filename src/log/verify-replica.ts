@@ -1,6 +1,6 @@
 /**
- * Verifies the files of a replica: every batch against its checksum and its place, and every page of the seal file. The files are opened
- * by name, because a descriptor that is still open would hide a deleted file.
+ * Verifies the files of a replica: the checksum, offset and leader epoch of every batch, and every page of the seal
+ * file. The files are reopened by name, because a descriptor that is still open would hide a deleted file.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { systemCode, TidelogError } from '../base/errors.ts'
@@ -17,15 +17,18 @@ import type { SegmentCopy } from './segment-copy.ts'
 export interface Verifying {
   /** Holds one piece of the file. */
   readonly memory: Buffer
-  /** The memory begins at a page, so reads can bypass the page cache. */
+  /** True if `memory` is page-aligned, so that reads can bypass the page cache. */
   readonly isAligned: boolean
-  /** What the metadata says the sealed segment sums up to; 0 where it does not know. */
+  /** The sealed segment's checksum according to the metadata; 0 if unknown. */
   readonly checksum: number
   /** Awaited after each piece. Throws to cancel. */
   readonly afterPiece: (bytes: number) => Promise<void>
 }
 
-/** What is wrong with the replica, or null. Rejects with errors of the disk that may pass, such as `EIO`. */
+/**
+ * Returns a description of the corruption, or null if the replica is intact. Rejects with disk errors that may be
+ * transient, such as `EIO`.
+ */
 export async function verifyReplica(log: PartitionLog, copy: SegmentCopy, how: Verifying): Promise<string | null> {
   const descriptors = new Descriptors(log.store.io.disk, 2)
   // The flusher may extend the file meanwhile; what is already there never changes.
@@ -95,7 +98,7 @@ function verifyLog(
 class BatchStream {
   /** The end of the last valid batch. */
   end: Offset
-  /** Over the valid batches, as seal files and the metadata have it. */
+  /** The segment checksum over the valid batches, as seal files and the metadata record it. */
   checksum = 0
   readonly #leaderEpoch: number
   readonly #header = Buffer.alloc(batchHeaderBytes)

@@ -1,6 +1,7 @@
 /**
- * Small files that are read and replaced as a whole: the node's identity, checkpoint tables, metadata snapshots. One envelope
- * for all of them (docs/formats/whole-file.md): magic, kind, version, length, checksum, then a body written from a table.
+ * Small files that are read and replaced as a whole: the node's identity, checkpoint tables and metadata snapshots. All
+ * share one envelope (docs/formats/whole-file.md): magic, kind, version, length and checksum, then a body encoded from
+ * a schema.
  *
  * Replacing is atomic: a temporary file is written, synced and renamed, and the folder is synced.
  */
@@ -15,7 +16,7 @@ import { ProtocolError } from '../wire/protocol-error.ts'
 const magic = Buffer.from('TIDEFILE')
 const headerBytes = 32
 
-/** Reads a record that must be sound; a `CORRUPT` error names `what`. */
+/** Decodes a record that is expected to be valid. Otherwise throws a `CORRUPT` error that names `what`. */
 export function decodeSound<M extends Message>(
   table: M,
   bytes: Buffer,
@@ -31,12 +32,12 @@ export function decodeSound<M extends Message>(
   }
 }
 
-/** Writes `path` so that after a crash either the old content or the new is there, whole. */
+/** Writes `path` atomically: after a crash it has either the complete old or the complete new contents. */
 export async function saveWhole<M extends Message>(disk: Disk, path: string, table: M, value: Draft<M>): Promise<void> {
   await replaceFile(disk, path, encodeWhole(table, value))
 }
 
-/** Header and body, as they lie in the file. */
+/** Encodes the header and body as they are stored in the file. */
 export function encodeWhole<M extends Message>(table: M, value: Draft<M>): Buffer[] {
   const body = ropeFrom(encodeRecordPieces(table, value))
   const header = Buffer.alloc(headerBytes)
@@ -63,7 +64,7 @@ export function decodeWhole<M extends Message>(bytes: Buffer, path: string, tabl
   const version = bytes.readUInt16BE(16)
   const body = bytes.subarray(headerBytes)
   const sum = crc32c(body, crc32c(bytes.subarray(0, 24)))
-  // The last four bytes of the header are behind the checksum, and zero.
+  // The last four bytes of the header follow the checksum and must be zero.
   if (body.length !== bytes.readUInt32BE(20) || sum !== bytes.readUInt32BE(24) || bytes.readUInt32BE(28) !== 0) {
     throw new TidelogError('CORRUPT', `${path} does not match its checksum`)
   }
@@ -75,7 +76,10 @@ export function decodeWhole<M extends Message>(bytes: Buffer, path: string, tabl
   return decodeSound(table, body, path, version)
 }
 
-/** Replaces a file so that after a crash either is there, whole. What a failed attempt left is removed as far as possible. */
+/**
+ * Replaces a file atomically: after a crash, either the old or the new one is there, complete. A failed attempt removes
+ * its temporary file if possible.
+ */
 export async function replaceFile(disk: Disk, path: string, chunks: readonly Buffer[]): Promise<void> {
   const temporary = `${path}.tmp`
   await disk.remove(temporary)
@@ -95,7 +99,7 @@ async function writeNew(disk: Disk, path: string, chunks: readonly Buffer[]): Pr
     await file.write(chunks, 0)
     await syncFile(file, path)
   } catch (error) {
-    // After a failed sync the node stops at once: nothing is waited for, not even a close.
+    // After a failed sync the node stops at once and waits for nothing, not even a close.
     if (!isFailedSync(error)) await file.close()
     throw error
   }
@@ -103,9 +107,9 @@ async function writeNew(disk: Disk, path: string, chunks: readonly Buffer[]): Pr
 }
 
 /**
- * Syncs a file. That there is no room passes (`DISK_FULL`), but the sync must never be repeated: the system may have thrown away what
- * it covered, and would say that all is well. Whoever catches it writes all of that anew, through a descriptor opened after this.
- * Any other failure is for good (`DISK_FAILED`).
+ * Syncs a file. A full disk is transient (`DISK_FULL`), but the sync must never be retried: the kernel may have dropped
+ * the dirty pages and would report success. The caller must write all that data again, through a descriptor opened
+ * afterwards. Any other failure is fatal (`DISK_FAILED`).
  */
 export async function syncFile(file: DiskFile, path: string): Promise<void> {
   try {
@@ -115,7 +119,7 @@ export async function syncFile(file: DiskFile, path: string): Promise<void> {
   }
 }
 
-/** What a sync that failed with `cause` means for the node. */
+/** Classifies a failed sync as `DISK_FULL` or `DISK_FAILED`. */
 export function failedSync(path: string, cause: unknown): TidelogError {
   return isDiskFull(cause)
     ? new TidelogError('DISK_FULL', `there was no disk space for ${path} when it was synced`, cause)
@@ -126,7 +130,7 @@ export function isFailedSync(error: unknown): boolean {
   return error instanceof TidelogError && error.code === 'DISK_FAILED'
 }
 
-/** A folder's sync is as final as a file's: after a failure nothing can be said about the names in it. */
+/** Syncs a folder. A failure is as final as for a file: the durability of the names in it is then unknown. */
 export async function syncFolder(disk: Disk, path: string): Promise<void> {
   try {
     await disk.syncDirectory(path)
@@ -136,7 +140,7 @@ export async function syncFolder(disk: Disk, path: string): Promise<void> {
   }
 }
 
-/** The same for a folder that may never have been made. */
+/** Like `syncFolder`, for a folder that may not exist. */
 export async function syncFolderIfThere(disk: Disk, path: string): Promise<void> {
   try {
     await syncFolder(disk, path)

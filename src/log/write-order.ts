@@ -1,19 +1,22 @@
 /**
- * The writes of a node's chain core, which are numbered 1, 2, 3 … The journal settles them nearly in order: what is urgent
- * overtakes batches. The core is told of one only when all before it are durable as well.
+ * Tracks the chain core's writes, which are numbered 1, 2, 3 … The journal makes them durable almost in order, but
+ * urgent entries overtake batches. The core is notified of a write only when all earlier ones are durable too.
  */
 import type { CachedBatch } from './batches-in-memory.ts'
 
 export class WriteOrder {
   readonly #onDurable: (write: number) => void
   readonly #onWritten: (batch: CachedBatch, isSynced: boolean) => void
-  /** All up to this one are durable. */
+  /** All writes up to this number are durable. */
   #through = 0
   #told = 0
-  /** Those behind it that are, too. */
+  /** Writes beyond `#through` that are already durable. */
   readonly #early = new Set<number>()
 
-  /** `onWritten`: a batch of a relaxed topic has been written, or one that does not wait for others is even synced. */
+  /**
+   * `onWritten` is called when a batch of a relaxed topic has been written, or when a batch that need not wait for
+   * earlier writes has been synced.
+   */
   constructor(
     onDurable: (write: number) => void,
     onWritten: (batch: CachedBatch, isSynced: boolean) => void = () => {},
@@ -31,10 +34,10 @@ export class WriteOrder {
     while (this.#early.size > 0 && this.#early.delete(this.#through + 1)) this.#through++
   }
 
-  /** Nothing had to be written for it. */
+  /** Completes a write for which nothing had to be written to disk. */
   skip(write: number): void {
     this.done(write)
-    // The core is in the middle of a step.
+    // Notify asynchronously, because the core is in the middle of a step.
     void Promise.resolve().then(() => this.tell())
   }
 
@@ -42,13 +45,16 @@ export class WriteOrder {
     this.#onWritten(batch, false)
   }
 
-  /** Durable, too, and told at once where earlier writes wait: on a full disk those of producers may wait for long. */
+  /**
+   * Like `done`, but reports the batch at once if earlier writes are still pending. On a full disk, producers' writes
+   * may be pending for a long time.
+   */
   doneBeforeOthers(batch: CachedBatch): void {
     this.done(batch.write)
     if (batch.write > this.#through) this.#onWritten(batch, true)
   }
 
-  /** Once for all that a group of the journal brought. */
+  /** Notifies the core of the durable writes. Called once for each journal group. */
   tell(): void {
     if (this.#told === this.#through) return
     this.#told = this.#through

@@ -1,4 +1,7 @@
-/** This node's copy of the metadata: Raft's committed entries or a snapshot go in, and the node's hooks are told what changed. */
+/**
+ * This node's metadata state. It applies Raft's committed entries or a snapshot, and notifies the node's hooks of the
+ * changes.
+ */
 import type { DiskId, LogIndex, TopicId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import { decodeCommand } from '../cluster/commands.ts'
@@ -18,7 +21,7 @@ export class AppliedMetadata {
   readonly #ports: NodePorts
   #state: Metadata
   #snapshotIndex: number
-  /** Deleted users that the hooks have been told of. */
+  /** The count of deleted users that the hooks were last notified of. */
   #departures = 0
   #groupConfigChanges = 0
   readonly #replaced = new Set<DiskId>()
@@ -29,21 +32,22 @@ export class AppliedMetadata {
     this.#snapshotIndex = snapshot?.index ?? 0
   }
 
-  /** A snapshot replaces the object. */
+  /** Installing a snapshot replaces the returned object. */
   get state(): Metadata {
     return this.#state
   }
 
   /**
-   * Disks that never take part again. The metadata does not keep those that were replaced, and refuses them when they register. A process
-   * that was frozen on one does not register again, so the nodes that saw the replacement remember it.
+   * Disks that may never rejoin the cluster. The metadata does not list replaced disks, and only refuses them when they
+   * register. A frozen process on such a disk resumes without registering, so the nodes that saw the replacement
+   * remember it.
    */
   get refusedDisks(): ReadonlySet<DiskId> {
     const { lostDisks, isStateless } = this.#state
     return this.#replaced.size === 0 || isStateless ? lostDisks : new Set([...lostDisks, ...this.#replaced])
   }
 
-  /** Null for an entry that is not a command. */
+  /** Applies an entry and returns its outcome. Returns null for an entry that is not a command. */
   apply(entry: RaftEntry): { readonly requestId: TopicId; readonly outcome: Outcome } | null {
     this.#ports.observer?.onEntry(entry)
     if (entry.type !== entryTypes.command) return null
@@ -62,18 +66,24 @@ export class AppliedMetadata {
     return { requestId: decoded.requestId, outcome }
   }
 
-  /** Takes the leader's whole state in place of entries that are gone. Returns the partitions that were deleted meanwhile. */
+  /**
+   * Installs the leader's snapshot in place of log entries that are no longer available. Returns the partitions that
+   * were deleted meanwhile.
+   */
   restore(snapshot: Saved): PartitionId[] {
     const before = this.#state
     this.#state = decodeMetadata(snapshot.data)
     this.#snapshotIndex = snapshot.index
-    // It may be of another history.
+    // The snapshot may belong to another history, in which these disks were not replaced.
     for (const { diskId } of this.#state.nodes.values()) this.#replaced.delete(diskId)
     this.#ports.observer?.onRestore()
     return [...before.allPartitions()].filter(partition => this.#state.partition(partition) === null)
   }
 
-  /** Tells the hooks of changed topics or group configs, and of deleted users; null after a snapshot, when anything may have changed. */
+  /**
+   * Notifies the hooks of changed topics or group configs, and of deleted users. `touched` is null after a snapshot,
+   * when anything may have changed.
+   */
   announce(touched: readonly PartitionId[] | null): void {
     const { hooks } = this.#ports
     const { changes } = this.#state.groupConfigs
@@ -87,7 +97,10 @@ export class AppliedMetadata {
     if (areUsersGone) hooks.onUsersGone?.()
   }
 
-  /** True once every `entries` applied entries, for the caller to save a snapshot; never with 0. */
+  /**
+   * Returns true once every `entries` applied entries, so that the caller saves a snapshot. Always false if `entries`
+   * is 0.
+   */
   takeSnapshotDue(applied: LogIndex, entries: number): boolean {
     if (entries === 0 || applied - this.#snapshotIndex < entries) return false
     this.#snapshotIndex = applied

@@ -1,6 +1,6 @@
 /**
- * Reads of the metadata that must be current: the leader says how far the log is committed, once a quorum has confirmed that it
- * leads, and this node waits until it has applied all of that.
+ * Linearizable reads of the metadata (Raft's ReadIndex). The leader confirms its leadership with a quorum and reports
+ * its commit index. This node then waits until it has applied that index.
  */
 import type { LogIndex, NodeId } from '../base/ids.ts'
 import type { RaftDriver } from './raft-driver.ts'
@@ -11,20 +11,23 @@ interface Read {
   readonly deadlineMs: number
   readonly onEnd: (isCurrent: boolean) => void
   askAgainMs: number
-  /** Behind which nothing was committed when this was asked; null until the leader has said so. */
+  /** The leader's commit index for this read. Null until the leader has responded. */
   index: LogIndex | null
 }
 
-/** The question or its answer may be lost. */
+/** Retry interval, because the request or its response may be lost. */
 const askAgainMs = 100
-/** More would be a loop. */
+/** More pending reads than this would indicate a runaway loop. */
 const readsMax = 10_000
 
 export class CatchUp {
   readonly #node: NodeView
   readonly #raft: RaftDriver
   readonly #reads = new Map<number, Read>()
-  /** Not from the beginning: an answer to the life before this one would be taken for one to this. */
+  /**
+   * Starts at a random value, so that a response to the previous incarnation is not mistaken for a response to this
+   * one.
+   */
   #token: number
 
   constructor(node: NodeView, raft: RaftDriver) {
@@ -37,7 +40,10 @@ export class CatchUp {
     return this.#reads.size === 0
   }
 
-  /** `onEnd` hears whether this node has applied all that was committed anywhere by now; false when nobody says so in time. */
+  /**
+   * Calls `onEnd` with true once this node has applied everything that was committed before this call, or with false if
+   * that is not confirmed in time.
+   */
   ask(timeoutMs: number, onEnd: (isCurrent: boolean) => void): void {
     if (this.#reads.size >= readsMax) {
       onEnd(false)
@@ -49,7 +55,7 @@ export class CatchUp {
     this.#ask(read, nowMs)
   }
 
-  /** Another node asks this one, which it takes for the leader. */
+  /** Responds to another node that takes this one for the leader. */
   answer(to: NodeId, token: number): void {
     this.#raft.read(index => this.#node.tell(to, { type: 'commit', token, index }))
   }

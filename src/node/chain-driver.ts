@@ -1,6 +1,7 @@
 /**
- * Drives the chain core: feeds it one event after the other, and performs its effects in their order. Requests of producers come
- * in with a callback and leave with their answer; all else goes to the disk, the peers, the metadata's proposals.
+ * The driver of the chain core: feeds it one event at a time and performs its effects in order. Produce requests come
+ * with a callback that receives their result. All other effects go to the disk, to peers, or to the metadata as
+ * proposals.
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
@@ -31,14 +32,17 @@ export interface ChainDriverOptions {
   readonly ports: NodePorts
   /** For the replication throttles. */
   readonly metadata: () => Metadata
-  /** The same number again is the same request. Its outcome comes back as an event. */
+  /**
+   * Proposes a metadata command. A repeated `proposal` number is a retry of the same request. The outcome comes back as
+   * an event.
+   */
   readonly propose: (proposal: number, command: ChainCommand) => void
   readonly place: (partition: PartitionId, reason: SealReason, avoid: readonly NodeId[]) => Placement | null
   readonly onHalt: (sentence: string) => void
   readonly ticker: Pick<Ticker, 'isResting' | 'hurry'>
 }
 
-/** What nobody waits for: an answer to it finds no callback. */
+/** The token of a request without a callback (acks=0). Its result is discarded. */
 const noToken = 0
 
 export class ChainDriver {
@@ -62,7 +66,10 @@ export class ChainDriver {
     )
   }
 
-  /** Null until the node is registered: what it answers before would be of a boot that nobody knows. */
+  /**
+   * Null until the node is registered, because earlier messages would come from an incarnation that the cluster does
+   * not know.
+   */
   get chain(): Chain | null {
     return this.#chain
   }
@@ -111,7 +118,7 @@ export class ChainDriver {
     this.#throttles?.follower.tick()
   }
 
-  /** A read without an epoch is for the copy of a sealed segment, which a throttle may delay. */
+  /** A read without an epoch copies a sealed segment to another replica, so a replication throttle may delay it. */
   #receive(event: Extract<ChainEvent, { type: 'message' }>): void {
     const { from, message } = event
     const chain = this.#chain
@@ -165,8 +172,10 @@ export class ChainDriver {
   }
 
   /**
-   * With the first lease this node has applied all that was decided before its boot. What it found of other topics than the metadata have
-   * was deleted while it was away, and nothing else would tell. Or the cluster was put back from backups, and only this node's had the topic.
+   * Passes a lease to the core. At its first lease, this node has applied all metadata from before its start.
+   * Partitions on disk whose topic the metadata lacks are dropped then, because no other event would report them.
+   * Either the topic was deleted while the node was down, or the cluster was restored from backups and only this node's
+   * backup had it.
    */
   lease(untilMs: number, isKnown: (topicId: TopicId) => boolean): void {
     const isFirst = this.#chain?.isCurrent === false
@@ -177,7 +186,7 @@ export class ChainDriver {
     for (const partition of unknown) this.feed({ type: 'metadata', partition, record: null })
   }
 
-  /** Whoever still waits hears that nobody can tell. */
+  /** Stops the core. Pending produce requests fail with an indefinite error: their batches may or may not be stored. */
   end(): void {
     this.#chain = null
     this.#events.length = 0
@@ -188,8 +197,8 @@ export class ChainDriver {
   }
 
   /**
-   * The core knows the time of its last tick. That is not enough to rely on a lease, which may have ended since, nor to begin a wait
-   * while ticks are far apart.
+   * Feeds the core an extra tick if needed, because it knows only the time of its last tick. That time is too stale if
+   * the lease has expired since, or to start a timeout while ticks are far apart.
    */
   #readClock(chain: Chain): void {
     if (chain.leaseUntilMs === Number.POSITIVE_INFINITY) return
@@ -236,8 +245,8 @@ export class ChainDriver {
   }
 
   /**
-   * A segment is forgotten when its files are gone: of a node by itself only the metadata knows that there are any left. Until then
-   * the core hears nothing, and asks again.
+   * Holds back `removeReplica` until the segment's files are deleted, because on a standalone broker only the metadata
+   * records that they exist. The core gets no outcome meanwhile, and retries.
    */
   #propose(proposal: number, command: ChainCommand): void {
     const hasFiles = command.do === 'removeReplica' && this.#ports.store.hasFiles(command.segment)
@@ -254,8 +263,8 @@ export class ChainDriver {
 }
 
 /**
- * How far this node's copy of a segment is known to be committed, where the metadata does not say. A copy that is closed and not
- * in the record any more stays as it is.
+ * The offset up to which this node's replica of a segment is known to be committed, for when the metadata does not
+ * state it. A closed replica that is no longer in the partition's record is kept whole.
  */
 export function committedHere({ segments, writers }: Chain, id: SegmentId, isRecorded: boolean): Offset | null {
   const local = segments.get(id)

@@ -1,7 +1,8 @@
 /**
- * The clock of a cluster member (docs/internals/decisions/0039-a-cluster-goes-by-the-time-of-its-majority.md). It measures the other nodes'
- * wall clocks, a few of them each second, and `nowMs` tells the time that most of them show (`cluster/clock-agreement.ts`). So a node with a wrong
- * clock stamps the same times as the others, and a timeout that began on one node ends at the right moment on another.
+ * The clock of a cluster node (docs/internals/decisions/0039-a-cluster-goes-by-the-time-of-its-majority.md). It
+ * measures the other nodes' wall clocks, a few each second, and `nowMs` returns the time on which the majority agrees
+ * (`cluster/clock-agreement.ts`). So a node with a wrong clock writes the same timestamps as the others, and a timeout
+ * that began on one node ends at the right moment on another.
  */
 import type { NodeId } from '../base/ids.ts'
 import { agree, type ClockReading, type ClusterTime, clusterTime } from '../cluster/clock-agreement.ts'
@@ -12,37 +13,40 @@ import type { PeerMessage } from './peer-messages.ts'
 export type ClockMessage = Extract<PeerMessage, { readonly type: 'askTime' | 'time' }>
 
 const askEveryMs = 1_000
-/** In turns. A measurement stays true until a clock is set, and that node then measures all others at once. */
+/**
+ * How many nodes are measured per round, in rotation. A measurement stays valid until a clock is set, and that node
+ * then measures all others at once.
+ */
 const askedMax = 4
-/** A measurement is wrong by half of its round trip at most. */
+/** The longest round trip that counts as exact. A measurement's error is at most half of its round trip. */
 const roundTripMsMax = 2_000
 /** A smaller difference is noise of the measurement: it is not corrected, and does not mean that a clock was set. */
 const noiseMs = 250
 
 export interface ClusterClockParts {
-  /** The machine's. */
+  /** The machine's own clock. */
   readonly clock: Clock
   readonly nodeId: NodeId
   readonly network: Network<PeerMessage>
   /** All other nodes, also those that are down. */
   readonly others: () => readonly NodeId[]
-  /** The nodes whose clocks disagree are others than before. */
+  /** Called when the set of nodes with skewed clocks changes. */
   readonly onSkew: (skew: ClockSkew) => void
 }
 
 export interface ClockSkew {
-  /** If false, the cluster's time is only the best that this node knows, and no node deletes by age. */
+  /** If false, the cluster's time is only this node's best estimate, and no node deletes by age. */
   readonly hasMajority: boolean
   /** How far this node's wall clock is ahead of the cluster's time; negative if it is behind. */
   readonly ownMs: number
-  /** The nodes whose clocks disagree with the cluster's time, this one too, by id. */
+  /** The nodes whose clocks disagree with the cluster's time, sorted by id. May include this node. */
   readonly nodes: readonly SkewedNode[]
 }
 
 export interface SkewedNode {
   readonly nodeId: NodeId
   readonly aheadMs: number
-  /** It runs release c701309 or an earlier one, which goes by its own clock whatever that shows. */
+  /** True if the node runs release c701309 or earlier, which always uses its own clock. */
   readonly isOldRelease: boolean
 }
 
@@ -92,7 +96,7 @@ export class ClusterClock implements Clock {
   trust(): ClockTrust {
     if (this.#connected.size === 0 && this.#parts.others().length === 0) return 'full'
     const { hasMajority, nodes } = this.skew
-    // What such a node stamps looks older than it is.
+    // Timestamps written by an old release whose clock is behind make data seem older than it is.
     const hasEarlyStamps = nodes.some(({ isOldRelease, aheadMs }) => isOldRelease && aheadMs < 0)
     if (this.#time.by === 'guess' || hasEarlyStamps) return 'none'
     return hasMajority && agree(this.#ownWallMs, this.#time.clusterMs) ? 'full' : 'timeouts'
@@ -103,7 +107,10 @@ export class ClusterClock implements Clock {
     return this.#skew
   }
 
-  /** The request goes out before anything else, so a node knows another clock by the time it is registered. */
+  /**
+   * The time request is sent before any other message, so a node knows another node's clock by the time it is
+   * registered.
+   */
   gainPeer(nodeId: NodeId, version: number): void {
     const peer = { isOldRelease: version < 1, reading: null, askedMs: 0 }
     this.#connected.set(nodeId, peer)
@@ -140,7 +147,10 @@ export class ClusterClock implements Clock {
     return wallMs
   }
 
-  /** Or the machine was suspended, which stops the monotonic clock: then all that was measured against it is too early. */
+  /**
+   * Called when the wall clock was set. The machine may instead have been suspended, which stops the monotonic clock;
+   * all earlier measurements are then too early.
+   */
   #wasSet(atMs: number, ownWallMs: number): void {
     this.#ownWallMs = ownWallMs
     this.#setAtMs = atMs
@@ -205,7 +215,10 @@ export class ClusterClock implements Clock {
     this.#skew = { hasMajority: by === 'majority', ownMs: ownWallMs - clusterMs, nodes }
   }
 
-  /** Only when every connected node has been measured: a verdict from the first response alone may name the wrong node. */
+  /**
+   * Reports skew only when every connected node has been measured, because the first response alone may blame the wrong
+   * node.
+   */
   #tellSkew(): void {
     const peers = [...this.#connected.values()]
     if (peers.length === 0 || !peers.every(({ reading }) => reading?.isExact === true)) return

@@ -1,15 +1,17 @@
 /**
- * The latest time at which a Raft leader was certainly not replaced yet. The votes that elected it prove that for the start of its campaign, and a
- * majority's responses to a round of heartbeats for the start of that round. The Raft core has no clock, so its driver keeps this.
+ * Tracks the latest time at which a Raft leader was certainly still the leader. The votes that elected it prove that
+ * for the start of its campaign. A majority's responses to a round of heartbeats prove it for the start of that round.
+ * The Raft core has no clock, so its driver tracks this time.
  *
- * Bound: a leader whose rounds stay unconfirmed steps down within two election timeouts.
+ * The list of unconfirmed rounds is bounded, because a leader whose rounds stay unconfirmed steps down within two
+ * election timeouts.
  */
 
 import type { Clock } from '../io/clock.ts'
 import type { Raft } from '../raft/core.ts'
 
 export class ConfirmedLead {
-  /** Monotonic. It means nothing while the member does not lead. */
+  /** Monotonic time. Meaningless while this node is not the leader. */
   atMs = Number.NEGATIVE_INFINITY
   readonly #clock: Pick<Clock, 'monotonicMs'>
   /** The oldest first. */
@@ -21,7 +23,7 @@ export class ConfirmedLead {
     this.#clock = clock
   }
 
-  /** After each step of the core, and before its messages are sent. */
+  /** Must be called after each step of the core, before its messages are sent. */
   follow({ role, term, leading: { round, roundConfirmed } }: Raft): void {
     if (role === 'candidate' && term !== this.#campaignTerm) {
       this.#campaignTerm = term

@@ -1,6 +1,7 @@
 /**
- * What a node does while it leads Raft: looks at everything every so often and gives orders (`cluster/control/controller.ts`), and changes
- * the members and voters of Raft, a step at a time (`cluster/control/voters.ts`).
+ * The controller's loop, which runs while this node is the Raft leader. It periodically checks the cluster and issues
+ * orders (`cluster/control/controller.ts`). It also changes Raft's members and voters, one step at a time
+ * (`cluster/control/voters.ts`).
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
@@ -17,19 +18,22 @@ import type { Proposals } from './proposals.ts'
 import type { RaftDriver } from './raft-driver.ts'
 import type { NodeView } from './view.ts'
 
-/** A change of members that was refused (the node has not caught up, say) is tried again after this, or with the next look. */
+/**
+ * A refused membership change (because the node has not caught up, for example) is retried after this delay, or at the
+ * next controller check.
+ */
 const changePauseMs = 50
 /** A transfer of leadership stops proposals for up to an election timeout, so one that fails is not repeated at once. */
 const transferPauseMs = 2000
-/** By itself and with nothing to do, a node looks for work so seldom. */
+/** The check interval of an idle standalone broker. */
 const quietControlMs = 10_000
-/** A look at a drain goes through all segments. */
+/** How long the result of a drain check is cached, because the check scans all segments. */
 const drainLookMs = 1000
 const stuckMsMax = 5000
 
 export interface ControlPorts {
   readonly isLeaving: (nodeId: NodeId) => boolean
-  /** For this node's own chain core. */
+  /** Delivers an order to this node's own chain core. */
   readonly onOrder: (order: ChainOrder) => void
 }
 
@@ -41,7 +45,7 @@ export class ControlLoop {
   readonly #ports: ControlPorts
   #controller: Controller
   #lookedMs = Number.NEGATIVE_INFINITY
-  /** When something was last found to be done, or the metadata had changed. */
+  /** When the controller last found work to do, or the metadata last changed. */
   #busyMs = 0
   #seen = -1
   #changeMs = Number.NEGATIVE_INFINITY
@@ -49,7 +53,7 @@ export class ControlLoop {
   #transfers = 0
   /** When this leader last applied an entry, or had none to apply. */
   #progress = { applied: -1, atMs: 0 }
-  /** Since when this leader has had no contact with a member. */
+  /** For each member out of contact, when this leader lost contact with it. */
   readonly #downSinceMs = new Map<NodeId, number>()
   readonly #drains = new Map<NodeId, { readonly atMs: number; readonly isDrained: boolean }>()
 
@@ -66,7 +70,10 @@ export class ControlLoop {
     this.#controller = createController(node.settings.controller)
   }
 
-  /** It begins with nothing, and comes to the same as the leader before. */
+  /**
+   * Called when this node becomes leader. The controller starts with empty state, and reaches the same decisions as the
+   * previous one.
+   */
   lead(): void {
     this.#controller = createController(this.#node.settings.controller)
     this.#lookedMs = Number.NEGATIVE_INFINITY
@@ -82,7 +89,10 @@ export class ControlLoop {
     this.#leaveIfStuck(nowMs)
   }
 
-  /** The followers commit without the leader's disk, but it applies only what that has synced. Until then it decides nothing. */
+  /**
+   * Transfers the leadership if this leader's disk is stuck. Followers commit without that disk, but the leader applies
+   * only entries that it has synced, and can decide nothing until then.
+   */
   #leaveIfStuck(nowMs: number): void {
     const { applied, commit, membership } = this.#raft
     if (applied >= commit || applied !== this.#progress.applied) this.#progress = { applied, atMs: nowMs }
@@ -128,7 +138,7 @@ export class ControlLoop {
     return isDrained
   }
 
-  /** The session that a new leader grants to every node is no sign of life. */
+  /** The session that a new leader grants to every node does not count as contact; only a renewal does. */
   #isInContact(nodeId: NodeId): boolean {
     if (nodeId === this.#node.peer.nodeId) return true
     const { grantor } = this.#leases
@@ -141,7 +151,7 @@ export class ControlLoop {
     this.#raft.feed({ type: 'transfer', to: successors[this.#transfers++ % successors.length] as NodeId })
   }
 
-  /** The first that the core takes. */
+  /** Proposes the first of these changes that the Raft core accepts. */
   #change([change, ...others]: readonly MembershipChange[]): void {
     if (change === undefined) return
     this.#raft.changeMembership(change, reason => {
@@ -168,7 +178,7 @@ export class ControlLoop {
     const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {
-      // The metadata is what knows of the files of a deleted topic.
+      // Do not purge a deleted topic while it still has files here, because only the metadata records them.
       if (order.do === 'propose' && order.command.do === 'purgeTopic' && ports.store.hasFilesOf(order.command.topicId))
         continue
       if (order.do === 'propose') this.#proposals.tell(order.command)

@@ -1,9 +1,11 @@
 /**
- * Which copies a node finds when it starts. A member's disk knows them itself: by the journal and the checkpoint table, later by their
- * seal files. Those of a node by itself, and of the time when a member was by itself, follow from the metadata, which was complete then.
+ * Determines which replicas a node has when it starts. A cluster node's disk records them itself: in the journal and
+ * the checkpoint table, and later in their seal files. The replicas of a standalone broker, including those from before
+ * it joined a cluster, follow from the metadata, which was complete at that time.
  *
- * What the archive has is never missing here. Of segments that were released the files are found like others; the chain's core gives them
- * up when this boot is registered, since before that the metadata may be older than the disk.
+ * A segment that is in the object store never counts as missing here. Files of segments that local retention has
+ * released are opened like any others. The chain core drops them once this incarnation is registered, because before
+ * that the metadata may be older than the disk.
  */
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import {
@@ -26,14 +28,20 @@ import type { CopyRecord } from '../log/segment-copy.ts'
 import { recordOfChain, recordOfCopy, recordOfSeal } from './copy-records.ts'
 import type { StoredCopies } from './stored-copies.ts'
 
-/** Partitions recovered side by side: their file operations overlap, and descriptors stay bounded. */
+/**
+ * How many partitions are recovered concurrently. Their file operations overlap, and the number of open files stays
+ * bounded.
+ */
 const concurrency = 16
 
 export interface Found {
   readonly store: LogStore
-  /** As far as this node knows it, which may be behind. */
+  /** The metadata as this node has applied it, which may be stale. */
   readonly metadata: Metadata
-  /** With all that its log says, decided or not: the same for a node by itself. */
+  /**
+   * The metadata with all entries of the local Raft log applied, committed or not. For a standalone broker there is no
+   * difference.
+   */
   readonly newest: () => Metadata
   readonly self: { readonly nodeId: NodeId; readonly diskId: DiskId }
 }
@@ -43,7 +51,7 @@ interface KnownPartition {
   readonly copies: FoundCopy[]
 }
 
-/** Opens the logs of all partitions of which this disk has something. */
+/** Opens the logs of all partitions that have data on this disk. */
 export async function recoverCopies(copies: StoredCopies, found: Found): Promise<void> {
   await removeCacheFiles(found.store.io.disk)
   const byPartition = new Map<PartitionKey, KnownPartition>()
@@ -76,7 +84,7 @@ export async function recoverCopies(copies: StoredCopies, found: Found): Promise
   for (let from = 0; from < all.length; from += concurrency) {
     const some = all.slice(from, from + concurrency)
     const done = await Promise.allSettled(some.map(recover))
-    // Nobody reads a file any more when the caller closes them.
+    // Throw only after all have settled, so that no file is being read when the caller closes them.
     for (const one of done) if (one.status === 'rejected') throw one.reason
   }
   const isAdopted = copies.all().some(({ facts, isFlushed }) => !facts.isOnDisk && !isFlushed)
@@ -92,7 +100,7 @@ async function recoverOne(
   const topic = found.metadata.topics.get(id.topicId)
   const record = topic?.partitions[id.index]
   if (topic?.isDeleting === true) {
-    // The life before this one may have been in the middle of it.
+    // Finish the deletion, which the previous incarnation may have begun.
     for (const segment of record?.chain ?? []) found.store.discardFound(segment.id)
     await removePartitionFolder(found.store, folderOfPartition(id.topicId, id.index))
     for (const copy of known) giveUp(found.store, copy)
@@ -109,7 +117,8 @@ async function recoverOne(
   }
   for (const name of names) if (isSegmentFile(name) && name.endsWith('.tmp')) await remove(`${folder}/${name}`)
   const hasFile = (segment: Segment) => names.has(`${segmentPath(folder, segment).slice(folder.length + 1)}.log`)
-  // A node gives a copy up by what its log says: that it has none any more is no loss, though its snapshot does not know.
+  // A node drops replicas according to its Raft log. A replica that the log has removed is therefore not lost, even if
+  // the metadata snapshot still lists it.
   const wasGivenUp = (segment: Segment) => {
     const now = found
       .newest()
@@ -126,14 +135,14 @@ async function recoverOne(
     const isAlone = !names.has(`${path.slice(folder.length + 1, -'.seal'.length)}.log`)
     const isLeft = inChain === undefined || isArchived(inChain) || found.store.wasDropped(segment)
     if (isAlone && (isLeft || wasGivenUp(inChain))) {
-      // It is removed behind the records that it is about, and the life before this one ended in between.
+      // A seal file is removed after its segment file, and the previous incarnation ended between the two.
       await remove(path)
       continue
     }
     if (inChain?.end != null) records.set(segment, recordOfChain(id, inChain))
     else {
       const seal = await SealFile.open(path, found.store.descriptors).catch(() => null)
-      // It is found out about when it is asked for: the metadata will say whether it should be there.
+      // Skip it for now. When the replica is needed, the metadata will show whether it should exist.
       if (seal === null) continue
       if (seal.body.cleanedTo >= 0) copies.staged.addFormer({ partition: id, id: segment, base })
       else records.set(segment, recordOfSeal(id, { id: segment, base }, seal))
@@ -150,7 +159,7 @@ async function recoverOne(
     names.add(`${segmentPath('', segment).slice(1)}.seal`)
   }
   if (records.size === 0) {
-    // It stays where it holds anything.
+    // The folder is removed only if it is empty.
     if (topic === undefined) await found.store.io.disk.removeDirectory(folderOfPartition(id.topicId, id.index))
     return
   }
@@ -160,11 +169,11 @@ async function recoverOne(
 }
 
 /**
- * Sealed replicas whose seal file is missing. They are opened like those with a corrupt one, so that their batches can be read until they
- * are repaired: other replicas may lack them.
+ * Finds sealed replicas whose seal file is missing. They are opened like those with a corrupt seal file, so that their
+ * batches stay readable until they are repaired; other replicas may lack those batches.
  *
- * The flusher may write committed batches before this node's journal knows of the replica. What a crash leaves of such a file is no
- * corruption: the replica never counted, and repair makes it anew.
+ * The flusher may write committed batches before this node's journal records the replica. What a crash leaves of such a
+ * file is not corruption: the replica never counted, and repair rebuilds it.
  */
 async function withoutSeal(
   { store, newest, self }: Found,
@@ -194,7 +203,9 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
   return file.size().finally(() => file.close())
 }
 
-/** It is here whole, as nobody else ever had it: whatever the disk lacks of it is lost. */
+/**
+ * Whether this disk is the segment's only replica. It must then have the whole segment, and anything missing is lost.
+ */
 function isOfOneNode({ replicas }: Segment, { nodeId, diskId }: Found['self']): boolean {
   const [only] = replicas
   return replicas.length === 1 && only?.nodeId === nodeId && only.diskId === diskId

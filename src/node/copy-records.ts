@@ -1,4 +1,7 @@
-/** A copy as its log is opened with it: by what the disk says of it, or by the metadata. */
+/**
+ * Builds the record with which a partition's log opens a replica, either from what the disk records or from the
+ * metadata.
+ */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
 import type { CopyFacts } from '../log/copy-facts.ts'
@@ -53,7 +56,10 @@ function factsOfChain(
   }
 }
 
-/** Sealed here, and the metadata of this node has not heard of it yet, or has forgotten it. */
+/**
+ * The record of a replica that has a seal file here, but that this node's metadata does not yet, or no longer, list as
+ * sealed.
+ */
 export function recordOfSeal(
   { topicId, index: partition }: PartitionId,
   { id, base }: { readonly id: SegmentId; readonly base: Offset },

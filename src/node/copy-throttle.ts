@@ -1,10 +1,11 @@
 /**
- * Replication throttles. A sealed segment is copied by read requests, one at a time for each segment, so a throttle delays these
- * requests: the receiving node before it sends one (Kafka's follower rate), the sending node before it serves one (the leader rate).
- * Appends to open segments and the reads of a recovery never come here.
+ * Replication throttles. A sealed segment is copied with read requests, one in flight per segment, so a throttle delays
+ * these requests. The receiving node delays sending one (Kafka's follower rate), and the sending node delays serving
+ * one (the leader rate). Appends to open segments and the reads of a recovery are never throttled.
  *
- * To the chain's core a delayed request is a slow network. It asks again after `resendMs`, and the new request replaces the one that
- * waits. A request that is not repeated by then is dropped, so at most one waits for each copy in progress.
+ * To the chain core, a delayed request is like a slow network. It retries after `resendMs`, and the new request
+ * replaces the waiting one. A request that is not repeated by then is dropped, so at most one waits for each segment
+ * being copied.
  */
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { MessageOf } from '../chain/messages.ts'
@@ -24,15 +25,18 @@ export interface CopyThrottleParts {
 }
 
 export interface CopyRequest {
-  /** The node that receives the copy. */
+  /** The node that receives the segment. */
   readonly follower: NodeId
   readonly partition: PartitionId
   readonly read: Read
-  /** Sends or serves the request, which may ask for fewer bytes now. */
+  /** Sends or serves the request, possibly with a lower `bytesMax`. */
   readonly proceed: (read: Read) => void
 }
 
-/** A request asks for this share of a second's bytes, so that a low rate does not come in bursts. A reply has one batch at least. */
+/**
+ * A request asks for this many seconds' worth of the rate, so that a low rate is not used in bursts. A response has at
+ * least one batch.
+ */
 const pieceSeconds = 0.05
 /** Unused allowance is kept for this long. */
 const burstSeconds = 0.2
@@ -41,7 +45,7 @@ export class CopyThrottle {
   readonly #parts: CopyThrottleParts
   /** In order of arrival. */
   readonly #waiting = new Map<string, CopyRequest & { readonly sinceMs: number }>()
-  /** What is set aside for requests whose replies are outstanding. */
+  /** Allowance reserved for requests whose responses are outstanding. */
   readonly #reserved = new Map<string, { readonly bytes: number; readonly sinceMs: number }>()
   /** Negative while more has been copied than the rate allows so far. */
   #allowanceBytes = 0
@@ -52,7 +56,7 @@ export class CopyThrottle {
     this.#refilledMs = parts.clock.monotonicMs()
   }
 
-  /** Calls `proceed` now if the replica is not throttled, else when it is the request's turn. */
+  /** Calls `proceed` at once if the replica is not throttled, and otherwise when the rate allows it. */
   admit(request: CopyRequest): void {
     const key = keyOf(request.follower, request.read.segment)
     if (this.#rateOf(request.partition) === Number.POSITIVE_INFINITY) {
@@ -64,7 +68,7 @@ export class CopyThrottle {
     this.#release(false)
   }
 
-  /** Charges what the reply really has, in place of what was set aside. */
+  /** Charges the response's actual size in place of the reservation. */
   replied(follower: NodeId, partition: PartitionId, { segment, batches }: MessageOf<'readReply'>): void {
     this.#giveBack(keyOf(follower, segment))
     if (this.#rateOf(partition) === Number.POSITIVE_INFINITY) return
@@ -84,7 +88,10 @@ export class CopyThrottle {
     this.#release(true)
   }
 
-  /** `checksAll`: also looks for requests whose replica is not throttled any more. */
+  /**
+   * Lets waiting requests proceed as far as the allowance permits. With `checksAll`, it also scans the rest of the
+   * queue for requests whose replica is no longer throttled.
+   */
   #release(checksAll: boolean): void {
     const nowMs = this.#refill()
     for (const [key, { partition, read, proceed }] of this.#waiting) {
@@ -97,7 +104,7 @@ export class CopyThrottle {
       this.#waiting.delete(key)
       const bytesMax = Math.min(read.bytesMax, Math.ceil(rate * pieceSeconds))
       if (isThrottled) {
-        // Otherwise all waiting requests would pass before the first reply.
+        // Reserve the bytes now, or all waiting requests would pass before the first response.
         this.#giveBack(key)
         this.#allowanceBytes -= bytesMax
         this.#reserved.set(key, { bytes: bytesMax, sinceMs: nowMs })
@@ -111,7 +118,7 @@ export class CopyThrottle {
     this.#reserved.delete(key)
   }
 
-  /** At the rate that holds now, so that a raised rate pays off at once what a lower one has left. */
+  /** Refills at the current rate, so that raising the rate quickly pays off a debt from a lower one. */
   #refill(): number {
     const { clock, metadata, side, nodeId } = this.#parts
     const nowMs = clock.monotonicMs()

@@ -1,71 +1,73 @@
 /**
- * How a node with an empty data directory comes to a cluster. It must know before it writes anything, as everything that it writes
- * says which cluster it belongs to. So it asks all the nodes that it was told of, again and again, and
+ * Decides which cluster a node with an empty data directory belongs to. The node must know before it writes anything,
+ * because everything that it writes carries the cluster id. So it repeatedly queries all nodes in `--peers`, and
  *
- *   - joins the cluster of those who have one, or of a node that calls it: the nodes of `--peers` may all be empty or gone;
- *   - founds one, if it has the lowest id of all, every other one has answered, and all are empty;
- *   - waits otherwise, and says for what.
+ * - joins the cluster of the nodes that have one, or of a node that connects to it (the nodes of `--peers` may all be
+ *   empty or gone);
+ * - founds a cluster if it has the lowest id, every other node has responded, and all are empty;
+ * - otherwise waits, and reports what it is waiting for.
  *
- * So a node whose disk was lost or not mounted never founds a second cluster beside its own. What makes that certain:
+ * A node whose disk was lost or not mounted therefore never founds a second cluster beside its own. Three rules
+ * guarantee that:
  *
- *   1. Only one node may found: the lists of nodes are compared, and must be the same.
- *   2. A founder says that it has a cluster when that is durable; one who joins says so at once. Who is asked after either has
- *      forgotten nothing that others rely on.
- *   3. A round counts as a whole. One in which this node told the founder-to-be that it is empty cannot end in joining: that
- *      must stay true for as long as the founder goes by it.
+ * 1. Only one node may found the cluster: the nodes compare their lists of members, which must be equal.
+ * 2. A founder reports its cluster once that is durable, and a joining node reports it at once. A node that is queried
+ *    after either has forgotten nothing that others rely on.
+ * 3. A round counts as a whole. If this node told the prospective founder in a round that it is empty, that round
+ *    cannot end in joining: the statement must stay true for as long as the founder relies on it.
  */
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 
-/** What another node says of itself. */
+/** Another node's response about itself. */
 export interface FormationAnswer {
-  /** Null: its data directory is empty, too. */
+  /** Null if its data directory is empty too. */
   readonly clusterId: TopicId | null
-  /** All nodes that it was told of, itself among them, in order. */
+  /** All nodes in its `--peers`, including itself, sorted. */
   readonly members: readonly NodeId[]
 }
 
 export type FormationOutcome =
   | { readonly do: 'found' }
   | { readonly do: 'join'; readonly clusterId: TopicId }
-  /** For people: what has to happen. */
+  /** `until` explains to the operator what has to happen. */
   | { readonly do: 'wait'; readonly until: string }
 
 export class Formation {
   readonly #nodeId: NodeId
   readonly #members: readonly NodeId[]
   readonly #answers = new Map<NodeId, FormationAnswer>()
-  /** A call counts in all later rounds. */
+  /** Clusters whose nodes have connected to this one. Unlike responses, these count in all later rounds. */
   readonly #calls = new Map<TopicId, NodeId>()
   #hasToldFounder = false
 
-  /** `members`: all nodes, this one among them, in order. */
+  /** `members` lists all nodes, including this one, sorted. */
   constructor(nodeId: NodeId, members: readonly NodeId[]) {
     this.#nodeId = nodeId
     this.#members = members
   }
 
-  /** All others are asked anew; what they said before counts no more. */
+  /** Starts a round in which all other nodes are queried again. Their earlier responses no longer count. */
   beginRound(): void {
     this.#answers.clear()
     this.#hasToldFounder = false
   }
 
-  /** An answer to a question of this round. */
+  /** Records a response to a query of this round. */
   heard(from: NodeId, answer: FormationAnswer): void {
     this.#answers.set(from, answer)
   }
 
-  /** A node of a cluster has called this one by its id, and has proved the secret. */
+  /** Records that a node of a cluster has connected to this one, addressed it by its id and proved the secret. */
   called(from: NodeId, clusterId: TopicId): void {
     this.#calls.set(clusterId, from)
   }
 
-  /** This node has answered an empty one that it is empty, too. */
+  /** Records that this node has told another empty node that it is empty too. */
   told(asker: NodeId): void {
     if (asker === this.#members[0]) this.#hasToldFounder = true
   }
 
-  /** At the end of a round: everybody has answered, or will not. */
+  /** Decides at the end of a round, when every node has responded or will not. */
   outcome(): FormationOutcome {
     const found = this.#clusters()
     const [first, second] = found
@@ -88,13 +90,14 @@ export class Formation {
     return founder === this.#nodeId ? { do: 'found' } : wait(`node ${founder} is about to form the cluster`)
   }
 
-  /** Each cluster that somebody belongs to, with the first who does. */
+  /** Each cluster that a known node belongs to, with the first such node. */
   #clusters(): (readonly [TopicId, NodeId])[] {
     const clusters = new Map<TopicId, NodeId>()
     for (const [nodeId, { clusterId }] of this.#answers) {
       if (clusterId !== null && !clusters.has(clusterId)) clusters.set(clusterId, nodeId)
     }
-    // What `--peers` names goes first: an address may have been another cluster's before.
+    // Responses from `--peers` take precedence over incoming connections, because this address may have belonged to
+    // another cluster before.
     return [...(clusters.size > 0 ? clusters : this.#calls)]
   }
 }

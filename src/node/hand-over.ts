@@ -1,9 +1,11 @@
 /**
- * How a node leaves in good order: it tells everybody, so that it gets nothing new; gives each segment that it writes to another
- * copy, by planned rolls, many at a time; then has another member lead Raft. Clients are without a writer for as long as one roll
- * takes, and not for as long as it takes to miss a node.
+ * The hand-over at a graceful shutdown. The node announces that it is leaving, so that it is assigned nothing new. It
+ * then moves each segment that it writes to another replica, with many planned rolls at a time. Finally it transfers
+ * the Raft leadership. Clients thus lack a leader only for the duration of one roll, not for as long as it takes to
+ * detect a dead node.
  *
- * What has no other copy that lives stays where it is: it would only be unreadable instead of unwritable.
+ * A partition without another live replica is not moved, because that would only make it unreadable instead of
+ * unwritable.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
@@ -17,22 +19,34 @@ export interface HandOverPorts {
   readonly chain: () => Chain | null
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly roomOf: (nodeId: NodeId) => Room
-  /** Where the partition's next segment goes if `to` is to write it. Another one may have more room, or nobody can. */
+  /**
+   * Places the partition's next segment with `to` as the preferred writer. The result may name another node that has
+   * more free space, or be null if no placement is possible.
+   */
   readonly place: (partition: PartitionId, to: NodeId) => Placement | null
   readonly order: (order: ChainOrder) => void
   readonly voters: () => readonly NodeId[]
   readonly transferLead: (to: NodeId) => void
 }
 
-/** Between two looks at what is left. */
+/** The interval between checks of what is left to hand over. */
 const lookMs = 20
-/** A word that may have been lost is said again, and a successor that does not lead by now is not asked again. */
+/**
+ * After this long, the announcement is repeated in case it was lost, and the next successor is tried if the last one
+ * has not become leader.
+ */
 const againMs = 200
-/** Partitions without a decided writer at a time. */
+/** The most rolls in progress at once. Their partitions have no decided writer meanwhile. */
 const rollsMax = 256
-/** Of the time that there is. In what is left nobody is waited for any more: a partition that is left without a writer waits longer. */
+/**
+ * After this share of the timeout, rolls no longer wait for in-flight batches. A partition that is left without a
+ * writer would wait longer.
+ */
 const patientShare = 0.7
-/** Without anybody who leads nothing can be decided; an election takes less than this. */
+/**
+ * The hand-over is abandoned after this long without a Raft leader, because nothing can be decided. An election takes
+ * less time.
+ */
 const leaderlessMsMax = 1000
 
 export class HandOver {
@@ -85,7 +99,7 @@ export class HandOver {
     for (const nodeId of this.#node.others) this.#node.tell(nodeId, { type: 'leaving', incarnation })
   }
 
-  /** Whether segments are left that another one can write. */
+  /** Starts rolls to other writers. Returns whether segments are left that another node could write. */
   #rollAway(isUrgent: boolean): boolean {
     const chain = this.#ports.chain()
     const writers = chain === null ? [] : [...chain.writers.values()].filter(({ phase }) => phase !== 'stopped')
@@ -114,7 +128,10 @@ export class HandOver {
     return true
   }
 
-  /** Another copy's node, a different one each time. One whose disk is full only where all are: consumers read there. Where the copies are on storage nodes, any broker. */
+  /**
+   * Picks the next writer among the other replicas, in rotation. A node with a full disk is chosen only if all are
+   * full, since consumers can still read there. If the replicas are on storage nodes, any broker may be chosen.
+   */
   #nextWriter(open: Segment, turn: number): NodeId | null {
     const { replicas } = open
     const { metadata, others } = this.#node
@@ -126,7 +143,7 @@ export class HandOver {
     return able[turn % Math.max(1, able.length)] ?? null
   }
 
-  /** Of other nodes those that stay, and have room where any has. */
+  /** Filters for other nodes that are not leaving, and among those for the ones with free space, if any has some. */
   #ableOf(nodeIds: readonly NodeId[]): readonly NodeId[] {
     const staying = nodeIds.filter(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
     return roomiest(staying, this.#ports.roomOf, 1)

@@ -1,8 +1,10 @@
 /**
- * While a node's journal commits at intervals (`log/commit-pace.ts`), its appends to other nodes wait for its next commit, as do its commit
- * offsets. They then share one write to each node with the acknowledgements of that commit. Messages on a data connection keep their order.
+ * While a node's journal commits at intervals (`log/commit-pace.ts`), its appends and commit offsets for other nodes
+ * are held until its next journal commit. They then share one socket write per node with the acknowledgements of that
+ * commit. Messages on a data connection keep their order.
  *
- * Bound: `bytesMax` of batches, and `heldMsMax` and a tick where no commit comes, as on a full disk.
+ * Limits: at most `bytesMax` of batches are held. If no commit comes, as on a full disk, they are sent at the first
+ * tick after `heldMsMax`.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { ChainMessage } from '../chain/messages.ts'
@@ -20,7 +22,7 @@ export class HeldMessages {
   readonly #clock: Clock
   readonly #send: Send
   readonly #held: { readonly to: NodeId; readonly message: ChainMessage }[] = []
-  /** The memory of the batches stays as it is until these are called. */
+  /** Release functions for the held batches. Their memory is not reused until these are called. */
   readonly #giveBacks: (() => void)[] = []
   #bytes = 0
   #sinceMs = 0
@@ -34,7 +36,7 @@ export class HeldMessages {
     return this.#held.length > 0
   }
 
-  /** For a data connection. `isPaced`: the journal commits at intervals now. */
+  /** Sends or holds a message for a data connection. `isPaced` is true while the journal commits at intervals. */
   send(to: NodeId, message: ChainMessage, isPaced: boolean): void {
     if (!isPaced || !mayWait(message)) {
       this.release()
@@ -62,7 +64,7 @@ export class HeldMessages {
     this.drop()
   }
 
-  /** As if the network had lost them. */
+  /** Discards the held messages, as if the network had lost them. */
   drop(): void {
     this.#held.length = 0
     this.#bytes = 0

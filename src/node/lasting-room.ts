@@ -1,7 +1,7 @@
 /**
- * Whether a disk that was full has had room for long enough to count on it. One that is nearly full has some now and then, as when retention removes
- * a segment; each time the others let the node take part again, its partitions begin new segments, and once more when the room is gone. So the
- * wait doubles for one that fills again soon.
+ * Decides whether a disk that was full has had free space for long enough to rely on it. A nearly full disk has space
+ * now and then, as when retention deletes a segment. Each time the node is used again its partitions roll, and they
+ * roll once more when the disk fills up. So the wait doubles for a disk that fills again soon.
  */
 import { nextBackoffMs } from '../base/backoff.ts'
 
@@ -12,7 +12,7 @@ export class LastingRoom {
   #waitMs = waitMs.min
   #fullMs = Number.NEGATIVE_INFINITY
 
-  /** To be called every so often. Whether the node may take part. */
+  /** Called periodically. Returns whether the node may be used for new segments. */
   look(isFull: boolean, nowMs: number): boolean {
     const roomMs = nowMs - this.#fullMs
     if (!isFull) return roomMs >= this.#waitMs
@@ -22,7 +22,7 @@ export class LastingRoom {
     return false
   }
 
-  /** It has not taken part since it last failed, and fails still: its wait begins anew, and is no longer for that. */
+  /** Records another failure while the node is still excluded. The wait starts over, but does not double. */
   failsOn(nowMs: number): void {
     this.#fullMs = nowMs
   }

@@ -1,9 +1,10 @@
 /**
- * Both sides of the leases (`cluster/control/liveness.ts`): this node renews its own with the Raft leader, and grants them while it leads.
- * What a grant says of the metadata's log is what leaders before this one may have acted on, too.
+ * Both sides of the leases (`cluster/control/liveness.ts`): this node renews its own lease with the Raft leader, and
+ * grants leases while it is the leader. The log index in a grant also covers everything that earlier leaders may have
+ * acted on.
  *
- * With its renewals a node says whether its disk is full, and with the grants all nodes hear whose are. So it is with a node that
- * has lost the object store. Once a second it adds its load.
+ * A renewal reports whether the node's disk is full, and grants pass the list of full disks to all nodes. The same
+ * applies to nodes that cannot reach the object store. Once a second, a renewal also carries the node's load.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
@@ -33,35 +34,40 @@ const seldomFactor = 2.5
 const earlyShare = 0.75
 
 export interface LeasePorts {
-  /** The node is idle, or one of the learners, which may be many. */
+  /** Whether the node may renew less often: it is idle, or it is a learner, of which there may be many. */
   readonly mayRenewSeldom: () => boolean
-  /** At the leader: for how long no majority has confirmed that it leads. */
+  /** On the leader: the time since a majority last confirmed its leadership. */
   readonly unconfirmedMs: () => number
   readonly onLease: (untilMs: number) => void
-  /** Said again with each grant. */
+  /** Called with the nodes whose disks are full, again with each grant. */
   readonly onFull: (nodes: readonly NodeId[]) => void
   readonly meter: LoadMeter
-  /** At the leader. */
+  /** On the leader: receives a node's load report. */
   readonly onLoad: (nodeId: NodeId, load: LoadReport) => BalanceStatus
 }
 
 export class Leases {
-  /** Of this node. */
+  /** Whether this node can reach the object store. */
   reachesStore = true
   readonly #node: NodeView
   readonly #proposals: Proposals
   readonly #ports: LeasePorts
   readonly #holder: Holder
   readonly grantor: Grantor
-  /** Nodes whose disks are full, and those that have room again, but not for long; as far as this one has heard. */
+  /**
+   * As far as this node knows: the nodes whose disks are full, and (`#wereFull`) those that have only recently regained
+   * free space.
+   */
   #full: readonly NodeId[] = []
   #wereFull: readonly NodeId[] = []
   #withoutStore: readonly NodeId[] = []
-  /** The end of the log when this node came to lead: leaders before it may have committed, and told, all of that. */
+  /**
+   * The end of the Raft log when this node became leader. Earlier leaders may have committed and announced all of it.
+   */
   #inheritedIndex = 0
-  /** Nobody could take over from a node that is alone in its cluster: it needs no lease. */
+  /** True while this node is alone in its cluster. No other node could take over, so it needs no lease. */
   #isForEver = false
-  /** What nodes have told this one of their disks since it came to lead. */
+  /** The disk space that nodes have reported since this node became leader. */
   readonly #spaces = new Map<NodeId, Space>()
   readonly #ownRoom = new LastingRoom()
 
@@ -73,7 +79,7 @@ export class Leases {
     this.grantor = createGrantor(node.settings.liveness)
   }
 
-  /** Somebody has joined, or this node has just been registered. */
+  /** Re-evaluates whether this node needs a lease, after another node has joined or this one has registered. */
   lookAround(): void {
     const { isAlone, isRegistered } = this.#node
     if (isRegistered && isAlone !== this.#isForEver) {
@@ -82,7 +88,7 @@ export class Leases {
     }
   }
 
-  /** Grants of the leader before may wait for entries that no node has any more. */
+  /** Grants from the previous leader may be waiting for log entries that no node has any more. */
   leaderChanged(): void {
     this.#holder.behindSinceMs = null
   }
@@ -92,13 +98,13 @@ export class Leases {
     if (this.#node.isLeader) this.#grant({ type: 'tick', nowMs })
   }
 
-  /** A renewal that is nearly due leaves together with the response to a heartbeat, which saves the leader a wake-up. */
+  /** Sends a renewal that is nearly due together with the response to a heartbeat, which saves the leader a wake-up. */
   heartbeat(): void {
     const nowMs = this.#nowMs
     this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) * earlyShare })
   }
 
-  /** Seldom only while most of the lease is left: a lost renewal is made up for quickly. */
+  /** The longer interval applies only while most of the lease is left, so that a lost renewal is repeated quickly. */
   #renewMs(nowMs: number): number {
     const { renewMs, sessionMs } = this.#node.settings.liveness
     const isSafe = this.#holder.untilMs - nowMs > (2 * sessionMs) / 3
@@ -109,7 +115,7 @@ export class Leases {
     this.#hold({ type: 'applied', index })
   }
 
-  /** `lastIndex`: of this node's own log. */
+  /** Called when this node becomes leader. `lastIndex` is the end of its own Raft log. */
   lead(lastIndex: number): void {
     this.#inheritedIndex = lastIndex
     this.#spaces.clear()
@@ -138,7 +144,8 @@ export class Leases {
     this.#withoutStore = withSender(this.#withoutStore, lacksStore)
     const knownThrough = Math.max(applied, this.#inheritedIndex)
     const balance = load === null ? null : this.#ports.onLoad(from.nodeId, load)
-    // A successor waits a session from its election, which may be just after this leader's last confirmation.
+    // Backdate the grant: a successor waits one session from its election, which may be just after this leader's last
+    // confirmation.
     const sinceMs = sentAtMs - this.#ports.unconfirmedMs()
     const ofNodes = { full: this.#full, wereFull: this.#wereFull, withoutStore: this.#withoutStore }
     const grant = { incarnation, sentAtMs: sinceMs, knownThrough, ...ofNodes, balance }

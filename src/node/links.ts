@@ -1,9 +1,10 @@
 /**
- * What nodes of one cluster in one process have in the place of sockets between them: what they say is written and read as between
- * machines, so that none sees another's memory, and arrives in order. A connection breaks when one of the two ends, or when they are
- * parted; both hear of it, and what was on its way is lost.
+ * Replaces sockets between the nodes of a cluster that runs in one process. Messages are encoded and decoded as between
+ * machines, so that no node sees another's memory, and they arrive in order. A connection breaks when one of its nodes
+ * ends, or when a network partition separates them. Both nodes are notified, and messages in flight are lost.
  *
- * Nothing queues up here: whoever runs the nodes carries each message, and whoever is told takes it in the turn in which it arrives.
+ * Nothing is queued here. The code that runs the nodes delivers each message (`Carry`), and the receiver handles it
+ * synchronously on arrival.
  */
 import type { BufferPool } from '../base/buffer-pool.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -20,30 +21,33 @@ import type { PeerMessage } from './peer-messages.ts'
 
 const [, version] = peerVersions
 
-/** Does something at the other end, soon: what goes from one node to another arrives in the order of the calls. */
+/**
+ * Schedules `arrive` to run soon at the receiving node. Deliveries from one node to another keep the order of the
+ * calls.
+ */
 export type Carry = (from: NodeId, to: NodeId, arrive: () => void) => void
 
-/** A node (`node.ts`). */
+/** Implemented by a node (`node.ts`). */
 export interface LinkListener {
   gainPeer(peer: Peer, version: number): void
   losePeer(nodeId: NodeId): void
   receive(from: Peer, message: PeerMessage): void
 }
 
-/** Carries out a request to the broker of a node. Null: it wants no answer. */
+/** Executes a request at a node's broker. Resolves to null if the request expects no response. */
 export type AnswerLinkCall = (
   from: Peer,
   frame: ArrivedFrame,
 ) => Promise<(Rope & { readonly release?: () => void }) | null>
 
-/** Who hears what a node is told. */
+/** The local end of a link: the node's identity and its handlers for messages and calls. */
 interface Self {
   readonly peer: Peer
   readonly listener: LinkListener
   readonly answerCall: AnswerLinkCall
 }
 
-/** Between two nodes: opening, up, and then down for good. */
+/** A connection between two nodes: opening, up, and then permanently down. */
 interface Connection {
   state: 'opening' | 'up' | 'down'
   readonly whenDown: Set<() => void>
@@ -51,19 +55,19 @@ interface Connection {
 
 export class Links {
   readonly carry: Carry
-  /** Where frames lie on their way, as those of sockets do; null: each in memory of its own. */
+  /** The pool for frames in flight, as used for sockets. If null, each frame gets its own buffer. */
   readonly memory: BufferPool | null
   /** The nodes that the cluster begins with. */
   readonly founders: readonly NodeId[]
   readonly #nodeIds: Set<NodeId>
   readonly #links = new Map<NodeId, Link>()
-  /** Whether one node knows where the other is. A connection begins when one of the two does; `meet` looks again. */
+  /** Whether one node knows the other's address. A connection opens when either does; `meet` checks again. */
   finds: (from: NodeId, to: NodeId) => boolean = () => true
-  /** Told of the size of every message, call and response. */
+  /** Called with the size of every message, call and response. */
   onBytes: (from: NodeId, to: NodeId, bytes: number) => void = () => {}
-  /** Nodes of different sides do not reach each other. */
+  /** The current network partition. Nodes on different sides cannot reach each other. */
   #sides: ReadonlyMap<NodeId, number> = new Map()
-  /** Nor do these two, until the next `part`. */
+  /** Two nodes that cannot reach each other either, until the next `part`. */
   #separated: readonly NodeId[] = []
 
   constructor(nodeIds: readonly NodeId[], carry: Carry, memory: BufferPool | null = null) {
@@ -78,7 +82,7 @@ export class Links {
     return this.#nodeIds
   }
 
-  /** For one life of a node, which need not be a founder. */
+  /** Creates the link for one incarnation of a node, which need not be a founder. */
   linkOf(nodeId: NodeId, clock: Clock): Link {
     const others = this.founders.filter(other => other !== nodeId)
     this.#nodeIds.add(nodeId)
@@ -87,7 +91,7 @@ export class Links {
     return link
   }
 
-  /** Who is in none of the groups is on a side with all others who are not. */
+  /** Partitions the network into these groups. All nodes that are in no group form one more side. */
   part(groups: readonly (readonly NodeId[])[]): void {
     this.#sides = new Map(groups.flatMap((group, side) => group.map(nodeId => [nodeId, side + 1] as const)))
     this.separate([])
@@ -103,7 +107,7 @@ export class Links {
     for (const link of this.#links.values()) link.meet()
   }
 
-  /** The end of its life: whoever is connected with it hears of that. */
+  /** Closes a node's link when its process ends. All connected nodes are notified. */
   cut(nodeId: NodeId): void {
     void this.#links.get(nodeId)?.close()
   }
@@ -119,9 +123,9 @@ export class Links {
 }
 
 export class Link implements Network<PeerMessage>, Calls, Neighbors {
-  /** The other founders; in no place that anybody could connect to. */
+  /** The other founders, with placeholder addresses that cannot be connected to. */
   readonly addresses: readonly { readonly nodeId: NodeId; readonly host: string; readonly port: number }[]
-  /** Never: these nodes all know each other. */
+  /** Never resolves, because these nodes all know each other. */
   readonly whenRefused = new Promise<never>(() => {})
   readonly nodeId: NodeId
   readonly #links: Links
@@ -129,7 +133,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
   readonly #connections = new Map<NodeId, Connection>()
   /** Null until it is opened, and once it is closed. */
   #self: Self | null = null
-  /** Null unless the node is stateless, and runs. */
+  /** Null unless the node is stateless and running. */
   #stateless: StatelessFacts | null = null
   #clusterId: TopicId | null = null
   #lostDisks: readonly DiskId[] = []
@@ -184,7 +188,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
     this.#disconnect()
   }
 
-  /** Connects with everybody who can be reached, and leaves all others. */
+  /** Connects to every reachable node, and disconnects from all others. */
   meet(): void {
     const { nodeIds, finds } = this.#links
     for (const nodeId of nodeIds) {
@@ -270,7 +274,8 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
     this.#connections.set(other.nodeId, connection)
     other.#connections.set(this.nodeId, connection)
     const [self, peer] = [this.#self, other.#self]
-    // The same way for the beginning and the end, so that nobody hears of an end after the next beginning.
+    // Deliver the connect and the disconnect in the same direction, so that no node is notified of a disconnect after
+    // the next connect.
     const [low, high] = this.nodeId < other.nodeId ? [this.nodeId, other.nodeId] : [other.nodeId, this.nodeId]
     this.#links.carry(low, high, () => {
       if (connection.state !== 'opening' || self === null || peer === null) return
@@ -300,7 +305,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
   }
 }
 
-/** However long the sender leaves his memory as it is. */
+/** Copies a frame, so that it does not matter when the sender reuses its memory. */
 function copyOf(rope: Rope, memory: BufferPool | null): ArrivedFrame {
   return memory === null ? ropeOf(Buffer.concat(rope.chunks as Buffer[], rope.length)) : copyIn(memory, rope)
 }

@@ -1,4 +1,7 @@
-/** Measures the traffic of the partitions that this node writes, for the balancer, and keeps what the controller last said of the balance. */
+/**
+ * Measures the traffic of the partitions that this node writes, for the balancer. Also keeps the controller's latest
+ * balance status.
+ */
 import type { Chain } from '../chain/core.ts'
 import {
   type BalanceStatus,
@@ -12,10 +15,10 @@ import type { NodeView } from './view.ts'
 
 /** Traffic that is this old has about a third of the weight of the newest. */
 const memoryMs = 10_000
-/** A controller that has said nothing for so long is gone, or of the previous release. */
+/** A status older than this is ignored: the controller is gone, or runs the previous release. */
 const statusLifeMs = 5000
 
-/** Sums that fade with time. Their quotient is a rate from the first second on. */
+/** Exponentially decaying sums. Bytes divided by seconds is a valid rate from the first second on. */
 interface Meter {
   sample: number
   countedIn: number
@@ -26,7 +29,10 @@ interface Meter {
   fromZones?: Map<string, { counted: number; bytes: number }>
 }
 
-/** A zone must send this share of a partition's bytes, and for this long, before the partition should be written there. */
+/**
+ * A zone must send this share of a partition's bytes, for at least `mainSecondsMin`, before the partition should be
+ * written there.
+ */
 const mainShare = 0.6
 const mainSecondsMin = 5
 
@@ -46,7 +52,7 @@ type Metered = Pick<NodeView, 'ports' | 'isAlone'> & { readonly chain: Chain | n
 
 export class LoadMeter {
   readonly #node: Metered
-  /** By the partition's counters, so that a meter goes with its partition. */
+  /** Keyed by the partition's counters, so that a meter is garbage-collected with its partition. */
   readonly #meters = new WeakMap<Throughput, Meter>()
   #sample = 0
   #sampledMs: number | null = null
@@ -56,7 +62,7 @@ export class LoadMeter {
     this.#node = node
   }
 
-  /** As the controller saw it at most a few seconds ago; null without word from it. */
+  /** The controller's balance status, at most a few seconds old. Null if there is no recent one. */
   get status(): BalanceStatus | null {
     const told = this.#told
     return told !== null && this.#node.ports.clock.monotonicMs() - told.atMs < statusLifeMs ? told.status : null

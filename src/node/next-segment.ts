@@ -1,4 +1,7 @@
-/** Where a writer places its next segment: on the nodes that it reaches, and with the next writer where writers rotate. */
+/**
+ * Decides where a writer places its next segment: on the nodes that it can reach, and with the next node as writer if
+ * writers rotate.
+ */
 import type { NodeId } from '../base/ids.ts'
 import type { PartitionId, Placement, SealReason, Segment } from '../chain/segment.ts'
 import { segmentWriterConfig } from '../cluster/control/controller.ts'
@@ -11,7 +14,7 @@ import type { NodeView } from './view.ts'
 type PlacementOrder = Extract<ChainOrder, { readonly type: 'placement' }>
 
 export interface Placing extends Pick<NodeView, 'metadata' | 'settings' | 'others' | 'peer'> {
-  /** The node is reachable and not about to stop. */
+  /** Whether the node is reachable and not shutting down. */
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly roomOf: (nodeId: NodeId) => Room
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
@@ -30,7 +33,9 @@ export function placeNextSegment(
   return placeNext(preferred === null ? wish : { ...wish, preferred })
 }
 
-/** `tidelog.segment.writer=rotate`: a segment that ends because it is full is followed by one of the next node. */
+/**
+ * With `tidelog.segment.writer=rotate`, returns the node that writes next after a roll by size or age. Otherwise null.
+ */
 function rotatesTo(node: Placing, { topicId }: PartitionId, reason: SealReason): NodeId | null {
   if (reason !== 'size' && reason !== 'age') return null
   const own = node.metadata.topics.get(topicId)?.configs.get(segmentWriterConfig)
@@ -43,9 +48,9 @@ function rotatesTo(node: Placing, { topicId }: PartitionId, reason: SealReason):
 }
 
 /**
- * The order without the `unreachable` nodes; null if nothing would change then. The controller places replicas on the nodes that it
- * reaches. A writer that is cut off from one of them would drop that replica at once, be told to take it again, and roll segments for
- * as long as the network partition lasts.
+ * Returns the controller's order without the `unreachable` nodes, or null if nothing would change then. The controller
+ * places replicas on the nodes that it can reach. A writer that is partitioned from one of them would drop that replica
+ * at once, be ordered to add it again, and keep rolling segments for as long as the network partition lasts.
  */
 export function withinReach(
   node: Placing,
@@ -53,7 +58,7 @@ export function withinReach(
   order: PlacementOrder,
 ): PlacementOrder | null {
   const { partition, reason, next } = order
-  // Whom another writer reaches is not known here.
+  // If the order names another writer, this node does not know which nodes that writer can reach.
   if (next?.writer !== node.peer.nodeId || !next.replicas.some(({ nodeId }) => unreachable.has(nodeId))) return order
   const open = node.metadata.partition(partition)?.chain.at(-1)
   const reachable = placeNextSegment(node, partition, reason, [], next.writer)
@@ -62,7 +67,7 @@ export function withinReach(
     : { ...order, next: reachable }
 }
 
-/** To exchange one stand-in for another is no reason to roll. */
+/** Whether the placement justifies a roll. Exchanging one substitute node for another does not. */
 function isChange(open: Segment, { replicas, ackQuorum }: Placement, ordered: Placement): boolean {
   if (replicas.length !== open.replicas.length || ackQuorum !== open.ackQuorum) return true
   const has = (placed: Pick<Placement, 'replicas'>, id: NodeId) => placed.replicas.some(({ nodeId }) => nodeId === id)

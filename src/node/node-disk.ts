@@ -1,4 +1,7 @@
-/** A node's disk in production: Raft's records, the identity and the segments' copies, each in its place. */
+/**
+ * The production implementation of a node's disk. It routes Raft's records, the identity and the segment replicas to
+ * their stores.
+ */
 import { isPassing, systemCode } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
@@ -18,7 +21,7 @@ export interface NodeDiskParts {
   readonly raft: RaftStore
   readonly identity: NodeIdentity
   readonly wasClean: boolean
-  /** There once something is saved. */
+  /** Available by the time anything is saved. */
   readonly node: () => Node
   readonly fail: (error: unknown) => void
 }
@@ -28,7 +31,7 @@ const ioErrorsMax = 10
 
 export class NodeDisk implements NodeStore {
   readonly #parts: NodeDiskParts
-  /** As it was saved last, or is about to be. */
+  /** The identity as last saved, or as it is about to be saved. */
   #identity: Promise<NodeIdentity>
 
   constructor(parts: NodeDiskParts) {
@@ -36,33 +39,36 @@ export class NodeDisk implements NodeStore {
     this.#identity = Promise.resolve(parts.identity)
   }
 
-  /** Nothing is under way any more. */
+  /** Resolves when no save of the identity is in flight. */
   async settled(): Promise<void> {
     await this.#identity
   }
 
-  /** Everything is stored, and nothing more will be: the next life may rely on it. */
+  /**
+   * Records a clean shutdown: everything is durable and nothing more will be written. The next incarnation may rely on
+   * that.
+   */
   async noteStop(): Promise<void> {
     await saveIdentity(this.#parts.store.io.disk, { ...(await this.#identity), wasStopped: true })
   }
 
-  /** The object store has a later life of this directory. */
+  /** Records that this directory is stale: the object store has a later state of it. */
   noteOlder(): void {
     this.#note({ isOlder: true })
   }
 
-  /** The cluster has begun the new life that this directory was to begin. */
+  /** Records that the cluster has begun the new generation that this directory was meant to begin. */
   noteBegun(): void {
     this.#note(inLife)
   }
 
-  /** Resolves when it is durable. */
+  /** Records that the cluster has refused this disk. Resolves when that is durable. */
   async noteRefusal({ hasLostState }: RefusedDisk): Promise<void> {
     this.#note({ wasRefused: true, ...(hasLostState && { hasLostState }) })
     await this.#identity
   }
 
-  /** The cluster has accepted this disk, and taken back what it wanted of it. */
+  /** Records that the cluster has accepted this disk, and has taken back the data that it wanted from it. */
   noteAccepted(): void {
     const { wasRefused, takesBack } = this.#parts.identity
     if (wasRefused || takesBack >= 0) this.#note({ wasRefused: false, takesBack: -1 })
@@ -89,7 +95,10 @@ export class NodeDisk implements NodeStore {
     this.#identity.catch(fail)
   }
 
-  /** A full disk and missing descriptors pass. An I/O error that keeps coming is a broken disk, and must end the start. */
+  /**
+   * Retries on a full disk or a lack of file descriptors. A repeated I/O error means a broken disk, and must fail the
+   * start.
+   */
   async #untilSaved(identity: NodeIdentity): Promise<NodeIdentity> {
     const { store } = this.#parts
     for (let ioErrors = 0; ; ) {

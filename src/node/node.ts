@@ -1,11 +1,11 @@
 /**
- * One life of a node: Raft and the metadata, leases, the controller while it leads, and the chain core, over whatever clock, disk
- * and network it is given. Production and the simulator run this very code.
+ * One incarnation of a node: Raft and the metadata, leases, the controller while it is the Raft leader, and the chain
+ * core. The clock, disk and network are injected, so production and the simulator run the same code.
  *
- *     identity saved ──► registered with the cluster ──► the chain begins ──► … ──► stop: hands over
- *           Raft from the first moment on
+ *     identity saved ──► registered with the cluster ──► chain core starts ──► … ──► stop: hand-over
+ *           Raft runs from the very start
  *
- * Nothing here waits: everything that happens comes in through a method, and is done when it returns.
+ * Nothing here blocks: every event arrives through a method call, and is fully handled when that call returns.
  */
 import type { LogIndex, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
@@ -47,7 +47,10 @@ import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 import { Witnesses } from './witnesses.ts'
 
-/** A lease lapses while a new controller is elected, and on a cluster that is short of CPU time. */
+/**
+ * How long a lease may lapse before the node counts as partitioned: during a controller election, and (`slownessMsMax`)
+ * in a cluster that is short of CPU time.
+ */
 const electionMsMax = 2000
 const slownessMsMax = 10_000
 
@@ -74,7 +77,10 @@ export class Node implements NodeView {
   #wasLeader = false
   #knownLeader: NodeId | null = null
   #isOver = false
-  /** Restored from a backup: the controller opens no segment until ids and epochs are those of a new life. */
+  /**
+   * True after a restore from a backup. The controller opens no segment until ids and epochs belong to a new cluster
+   * generation.
+   */
   awaitsNewLife: boolean
 
   constructor(ports: NodePorts, start: NodeStart) {
@@ -145,7 +151,8 @@ export class Node implements NodeView {
       onRefused: (sentence, cause) => this.#halt(sentence, cause),
       onTakeBack: () => hooks.onTakeBack?.(),
     })
-    // By itself a node has nobody else's word for it: what its disk has lost may have been the topic.
+    // A standalone broker treats every topic on its disk as known. No other node can confirm a deletion, and its disk
+    // may have lost the topic's metadata.
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
     this.#leases = new Leases(this, this.#proposals, {
       mayRenewSeldom: () => this.#ticker.isResting || !isVoter(this.#raft.membership, this.peer),
@@ -163,9 +170,9 @@ export class Node implements NodeView {
     })
   }
 
-  // ── what it is
+  // ── state
 
-  /** As it introduces itself to others. */
+  /** The identity that this node presents to other nodes. */
   get peer(): Peer {
     return this.#registration.peer
   }
@@ -186,7 +193,7 @@ export class Node implements NodeView {
     return this.#raft.status
   }
 
-  /** The time of day when another member last said something about the metadata's log; null: not since this start. */
+  /** The wall-clock time of the last Raft message from another member. Null if there was none since this start. */
   heardMs(nodeId: NodeId): number | null {
     return this.#peers.heardMs(nodeId)
   }
@@ -199,18 +206,21 @@ export class Node implements NodeView {
     return this.#raft.isLeader
   }
 
-  /** Null until the cluster knows this boot; then `onRegistered` has been called. */
+  /** Null until this incarnation is registered with the cluster and `onRegistered` has been called. */
   get chain(): Chain | null {
     return this.#chain.chain
   }
 
-  /** Nobody can have taken over from this node at this moment. */
+  /** Whether this node holds a valid lease, so that no other node can have taken over from it. */
   get isLeased(): boolean {
     const { chain } = this
     return chain !== null && this.ports.clock.monotonicMs() < chain.leaseUntilMs
   }
 
-  /** A node that is dead, stopped or long silent has lost its connection. One that is only slow has not. */
+  /**
+   * Whether this node is connected to all others. A node that is dead, stopped or long silent has lost its connection;
+   * one that is only slow has not.
+   */
   get hasAllPeers(): boolean {
     const connected = new Set(this.#peers.connected)
     return this.others.every(nodeId => connected.has(nodeId))
@@ -225,7 +235,7 @@ export class Node implements NodeView {
     return this.#registration.isRegistered
   }
 
-  /** It has stopped, and decides and hears nothing more. */
+  /** Whether the node has stopped. It then handles no more events. */
   get isOver(): boolean {
     return this.#isOver
   }
@@ -251,10 +261,10 @@ export class Node implements NodeView {
     return this.metadata.nodes.get(nodeId)?.isUp === true && !this.#peers.lost.has(nodeId)
   }
 
-  /** Whether it may be given something new. */
+  /** Whether a node may be assigned new work. */
   readonly isStaying = (nodeId: NodeId): boolean => this.isLive(nodeId) && !this.isLeaving(nodeId)
 
-  /** It has said that it is about to stop. */
+  /** Whether a node has announced that it is shutting down. */
   isLeaving(nodeId: NodeId): boolean {
     if (nodeId === this.peer.nodeId) return this.#isLeaving
     return this.#peers.isLeaving(nodeId, this.metadata)
@@ -262,16 +272,16 @@ export class Node implements NodeView {
 
   readonly roomOf = (nodeId: NodeId): Room => this.#leases.roomOf(nodeId)
 
-  /** It has said that it cannot write to the object store, and that other nodes can. */
+  /** Whether a node has reported that it cannot write to the object store while other nodes can. */
   readonly lacksStore = (nodeId: NodeId): boolean => this.#leases.lacksStore(nodeId)
 
   noteStoreReach(reachesStore: boolean): void {
     this.#leases.reachesStore = reachesStore
   }
 
-  // ── its life
+  // ── lifecycle
 
-  /** Nothing happens before this. */
+  /** The node does nothing before this call. */
   start(): void {
     this.#enter(() => {
       this.#registration.start()
@@ -283,15 +293,15 @@ export class Node implements NodeView {
   }
 
   /**
-   * Hands over what others can take, and ends; resolves when that is done or has taken too long. The node answers until then. What
-   * is under way after it is left to the disk.
+   * Hands over what other nodes can take, and then ends. Resolves when that is done or has timed out. The node keeps
+   * serving until then. Writes that are still in flight afterwards are left to the disk layer.
    */
   stop(timeoutMs = handOverMs): Promise<void> {
     this.#stopping ??= new Promise(resolve => this.leave(timeoutMs, resolve))
     return this.#stopping
   }
 
-  /** The same with a callback, once. */
+  /** Like `stop`, with a callback. Only the first call has an effect. */
   leave(timeoutMs: number, onEnd: () => void): void {
     if (this.#isLeaving) return
     this.#isLeaving = true
@@ -303,7 +313,7 @@ export class Node implements NodeView {
     else this.#enter(() => new HandOver(this, this.#handOverPorts(), timeoutMs, end).start())
   }
 
-  /** At once, without a word to anybody. */
+  /** Stops at once, without notifying other nodes. */
   end(): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -314,9 +324,9 @@ export class Node implements NodeView {
     this.stored.close()
   }
 
-  // ── what the network brings
+  // ── network events
 
-  /** A connection stands, and this is who is there. Before the node behind it is registered, too. */
+  /** Called when a connection to `peer` is established, even if that node is not registered yet. */
   gainPeer(peer: Peer, version: number = peerVersions[1]): void {
     this.#enter(() => {
       this.#witnesses.gainPeer(peer)
@@ -348,24 +358,27 @@ export class Node implements NodeView {
     }
   }
 
-  /** Ahead of everything that carries records. */
+  /** Sends on the control connection, so that the message does not queue behind record batches. */
   tell(to: NodeId, message: PeerMessage): void {
     this.ports.network.send(to, 'control', message)
   }
 
-  // ── what the disk has done
+  // ── disk events
 
   /** All of Raft's saves up to this write are durable. */
   raftSaved(write: number): void {
     this.#enter(() => this.#raft.saved(write))
   }
 
-  /** All of the segments' records up to this write are durable. */
+  /** All writes of the chain core up to this number are durable. */
   written(write: number): void {
     this.#enter(() => this.#chain.feed({ type: 'durable', write }))
   }
 
-  /** A batch is written up to `end`, and perhaps synced, before writes that came earlier; `written` comes for it, too. */
+  /**
+   * A batch that ends at `end` is written, and perhaps synced, ahead of earlier writes. `written` is still called for
+   * it later.
+   */
   writtenEarly(segment: SegmentId, end: Offset, isSynced: boolean): void {
     this.#enter(() => this.#chain.feed({ type: 'written', segment, end, isSynced }))
   }
@@ -374,17 +387,18 @@ export class Node implements NodeView {
     this.#enter(() => this.#registration.saved(identity))
   }
 
-  /** The store has what it answered `later` for. */
+  /** Called when the store has loaded data for which it earlier returned `later`. */
   loaded(segment: SegmentId): void {
     this.#enter(() => this.#chain.feed({ type: 'loaded', segment }))
   }
 
-  // ── the metadata
+  // ── metadata requests
 
   /**
-   * Resolves when the command is durable in the cluster and applied here; a refusal is an outcome. Asked again, as the same
-   * request, over changes of leader. Rejects with `TIMED_OUT` (it may still be applied), `OVERLOADED` or `CLOSED`.
-   * In a cluster with diskless topics, a change that clients rely on also waits until the object store has it.
+   * Resolves when the command is durable in the cluster and applied on this node. A refused command resolves too, with
+   * the refusal as its outcome. The request is retried under the same id across leader changes. Rejects with
+   * `TIMED_OUT` (the command may still be applied), `OVERLOADED` or `CLOSED`. In a cluster with diskless topics, a
+   * change that clients rely on also waits until the object store has it.
    */
   propose(command: Command, timeoutMs = proposeMs, id?: TopicId): Promise<Outcome> {
     const { clock } = this.ports
@@ -405,7 +419,7 @@ export class Node implements NodeView {
     })
   }
 
-  /** The same with a callback. `id`: what several nodes ask for under it is one request. */
+  /** Like `propose`, with a callback. Requests from several nodes with the same `id` count as one request. */
   request(command: Command, timeoutMs: number, onEnd: Request['onEnd'], id?: TopicId): void {
     if (this.#isOver) {
       onEnd('CLOSED')
@@ -417,12 +431,15 @@ export class Node implements NodeView {
     })
   }
 
-  /** Whether this node has applied all that was committed anywhere when it was asked; false where no quorum says so in time. */
+  /**
+   * Resolves to true once this node has applied everything that was committed before the call. Resolves to false if no
+   * quorum confirms that in time.
+   */
   catchUp(timeoutMs = catchUpMs): Promise<boolean> {
     return new Promise(resolve => this.whenCurrent(timeoutMs, resolve))
   }
 
-  /** The same with a callback. */
+  /** Like `catchUp`, with a callback. */
   whenCurrent(timeoutMs: number, onEnd: (isCurrent: boolean) => void): void {
     if (this.#isOver) {
       onEnd(false)
@@ -434,18 +451,21 @@ export class Node implements NodeView {
     })
   }
 
-  /** Saves all that is applied as a snapshot, so that the log may forget. A large state takes several turns. Returns its index. */
+  /**
+   * Saves the applied state as a snapshot, so that the Raft log can be trimmed. A large state is encoded over several
+   * event loop iterations. Returns the snapshot's index.
+   */
   async saveSnapshot(): Promise<LogIndex> {
     const { metadata, applied } = this
     if (applied > this.#raft.snapshotIndex && !this.#isOver) {
       const data = await inTurns(this.ports.clock, encodeMetadataInSteps(metadata))
-      // Otherwise a snapshot of the leader's has replaced that state, and perhaps its history.
+      // Skip this if a snapshot from the leader has meanwhile replaced that state, and perhaps its history.
       if (metadata === this.metadata) this.#enter(() => this.#raft.keepSnapshot(applied, data))
     }
     return this.#raft.snapshotIndex as LogIndex
   }
 
-  /** Has another member lead Raft, if this one does. */
+  /** Transfers the Raft leadership to another member, if this node is the leader. */
   transferLead(to: NodeId): void {
     this.#enter(() => this.#raft.feed({ type: 'transfer', to }))
   }
@@ -455,7 +475,10 @@ export class Node implements NodeView {
     return this.#raft.log
   }
 
-  /** The majority is lost for good: this node commits its log and the command, and goes on with these members. */
+  /**
+   * Used when the majority is permanently lost: this node commits its log and the command, and continues with these
+   * members.
+   */
   takeOver(command: Buffer, membership: Membership): void {
     this.#enter(() => this.#raft.feed({ type: 'takeOver', command, membership }))
   }
@@ -468,7 +491,7 @@ export class Node implements NodeView {
     this.awaitsNewLife = false
   }
 
-  // ── what moves
+  // ── hand-over
 
   #handOverPorts(): HandOverPorts {
     return {
@@ -482,9 +505,9 @@ export class Node implements NodeView {
     }
   }
 
-  // ── one event
+  // ── event handling
 
-  /** What goes wrong inside ends the node: nobody knows what it would do. */
+  /** Runs the handling of one event. Any exception stops the node, because its state can no longer be trusted. */
   #enter(task: () => void): void {
     if (this.#isOver) return
     try {
@@ -546,7 +569,8 @@ export class Node implements NodeView {
         this.#peers.leaves(from.nodeId, message.incarnation)
         break
       case 'synced':
-        // A backup lacks later writes, and the cluster begins a new generation for it.
+        // A node restored from a backup is expected to lack later writes, and the cluster begins a new generation for
+        // it.
         if (!this.#witnesses.take(from, message) && this.#start.isRestored !== true) this.#haltWithLostState()
         break
       case 'askStored':
@@ -587,7 +611,7 @@ export class Node implements NodeView {
     return this.#chain.needsTicks ? 'busy' : 'resting'
   }
 
-  // ── the metadata
+  // ── applying metadata
 
   #apply(entry: RaftEntry): void {
     const before = this.metadata.applied
@@ -626,7 +650,7 @@ export class Node implements NodeView {
       this.#wasLeader = isLeader
       if (isLeader) {
         this.#leases.lead(this.#raft.last)
-        // Else whoever died with the leader before, or was it, has a whole session before anybody takes over.
+        // Otherwise the previous leader, and any node that died with it, would get a full session before failover.
         for (const nodeId of this.#peers.lost) this.#leases.peerDown(nodeId)
         this.#control.lead()
       } else {
@@ -643,7 +667,7 @@ export class Node implements NodeView {
     }
   }
 
-  // ── the others
+  // ── registration and peers
 
   #onRegistered(): void {
     const nowMs = this.ports.clock.monotonicMs()
@@ -652,7 +676,7 @@ export class Node implements NodeView {
     this.#leases.lookAround()
     this.#leases.tick(nowMs)
     this.#greet()
-    // Of topics that are being deleted, too: their copies must go.
+    // Include topics that are being deleted, because their replicas must be dropped.
     const topics = [...this.metadata.topics.values()]
     this.partitions.follow(
       topics.flatMap(({ id, partitions }) => partitions.map((_, index) => ({ topicId: id, index }))),
@@ -669,5 +693,5 @@ export class Node implements NodeView {
 const proposeMs = 10_000
 const catchUpMs = 1000
 const handOverMs = 5000
-/** How long restored nodes wait for all others, so that the newest backup is elected. */
+/** How long nodes restored from backups wait for all others, so that the node with the newest backup is elected. */
 const backupsMs = 10_000

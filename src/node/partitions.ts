@@ -1,4 +1,7 @@
-/** The partitions of one node, as its engine uses them: appends and rolls go to the chain core, which also knows how far each may be read. */
+/**
+ * The engine's interface to the partitions of one node. Appends and rolls go to the chain core, which also knows how
+ * far each partition may be read.
+ */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Sized } from '../chain/backpressure.ts'
 import { highWatermark, logEnd, mustWait, type ReadLimit, readLimit, roleOf } from '../chain/core.ts'
@@ -42,15 +45,15 @@ export class NodePartitions {
     }
   }
 
-  /** Whether the writer is too busy for a batch, which should be offered again later. */
+  /** Whether the writer applies backpressure to this batch. The caller should then offer it again later. */
   mustWait(partition: PartitionId, batch: Sized): boolean {
     const { chain } = this.#driver
     return chain !== null && !this.#node.isOver && mustWait({ chain, store: this.#node.ports.store }, partition, batch)
   }
 
   /**
-   * Has this node end the segment that it writes, and open the next one. False when it does not write the partition, or when there
-   * are too few live nodes for the next.
+   * Makes this node seal the segment that it writes and open the next one. Returns false if it is not the partition's
+   * writer, or if too few nodes are live for the next segment.
    */
   roll(partition: PartitionId, reason: SealReason): boolean {
     if (this.#driver.chain === null || this.roleOf(partition) !== 'writer') return false
@@ -59,12 +62,15 @@ export class NodePartitions {
     return next !== null
   }
 
-  /** The journal in the object store has a stored segment up to `end`, and every restore would find it there. */
+  /**
+   * Reports that the journal in the object store has a diskless segment up to `end`, so that every restore would find
+   * it there.
+   */
   journaled(segment: SegmentId, end: Offset): void {
     this.#guard.enter(() => this.#driver.feed({ type: 'journaled', segment, end }))
   }
 
-  /** What the leader's controller says, or somebody in its place. */
+  /** Passes an order to the chain core, from the controller or from local code that acts in its place. */
   order(order: ChainOrder): void {
     this.#guard.enter(() => this.#driver.feed(order))
   }
@@ -79,7 +85,7 @@ export class NodePartitions {
     return chain === null ? (0 as Offset) : highWatermark(chain, partition)
   }
 
-  /** Behind the last record that this node has, committed or not. */
+  /** The log end offset: the offset after the last record that this node has, committed or not. */
   logEnd(partition: PartitionId): Offset {
     const { chain } = this.#driver
     return chain === null ? (0 as Offset) : logEnd(chain, partition)
@@ -90,12 +96,15 @@ export class NodePartitions {
     return chain === null ? 'none' : roleOf(chain, partition)
   }
 
-  /** A segment as the metadata has it here; null when it does not (yet, or any more). */
+  /** The segment's record in this node's metadata. Null if the metadata does not have it yet, or no longer has it. */
   segmentRecord(partition: PartitionId, id: SegmentId): Segment | null {
     return this.#node.metadata.partition(partition)?.chain.findLast(segment => segment.id === id) ?? null
   }
 
-  /** How far this node's copy of a segment is known to be committed: what may go from the journal into its file. */
+  /**
+   * The offset up to which this node's replica of a segment is known to be committed, and may be flushed from the
+   * journal to its file.
+   */
   committedEnd(partition: PartitionId, id: SegmentId): Offset | null {
     const record = this.segmentRecord(partition, id)
     if (record !== null && record.end !== null) return record.end
@@ -103,7 +112,7 @@ export class NodePartitions {
     return chain === null ? null : committedHere(chain, id, record !== null)
   }
 
-  /** Gives the chain core the current records of these partitions. */
+  /** Passes the current metadata records of these partitions to the chain core. */
   follow(partitions: readonly PartitionId[]): void {
     if (this.#driver.chain === null) return
     for (const partition of partitions) {

@@ -1,6 +1,6 @@
 /**
- * All that nodes say to each other as bytes (docs/formats/peer.md): the cores' messages and the drivers' own. Each kind has a number
- * that no other one has; below 16 are those of the connection itself (`wire/peer.ts`).
+ * The wire encoding of all messages between nodes (docs/formats/peer.md): the cores' messages and the drivers' own.
+ * Each kind has a unique number. Numbers below 16 belong to the connection itself (`wire/peer.ts`).
  */
 import type { LogIndex } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
@@ -60,7 +60,7 @@ const proposed = message({
   },
 })
 
-/** Exactly one of the three is there. */
+/** Exactly one of `placement`, `recover` and `repair` is set. */
 const order = message({
   ...named('Order'),
   body: {
@@ -148,10 +148,10 @@ type OutcomeRow = Body<typeof proposed>['outcome']
 
 const ownCodec = new UnionCodec<OwnMessage>(kinds)
 
-/** The numbers of all kinds; a test sees that none is used twice. */
+/** The numbers of all kinds. A test checks that none is used twice. */
 export const peerMessageCodes = [...raftCodec.codes, ...chainCodec.codes, ...ownCodec.codes]
 
-/** Whether a node that speaks `version` can read it. A message that it cannot read is dropped by the sender, like a lost one. */
+/** Whether a node that speaks `version` can read the message. If not, the sender drops it, as if it were lost. */
 export function isReadableAt(version: number, message: PeerMessage): boolean {
   switch (message.type) {
     case 'raft':
@@ -177,7 +177,7 @@ export function encodePeerMessage(message: PeerMessage, version: number): PeerFr
   }
 }
 
-/** Throws `ProtocolError` for what `encodePeerMessage` did not write. */
+/** Throws `ProtocolError` for a malformed message. */
 export function decodePeerMessage({ kind, head, batches }: ReceivedFrame, version: number): PeerMessage {
   const from = new WireReader(ropeOf(head), Number.POSITIVE_INFINITY)
   if (raftCodec.has(kind)) return { type: 'raft', message: raftCodec.read(kind, from, version, batches) }
@@ -185,7 +185,7 @@ export function decodePeerMessage({ kind, head, batches }: ReceivedFrame, versio
   return ownCodec.read(kind, from, version, batches)
 }
 
-/** The words are the metadata's; a newer program may know one more. */
+/** The error names are defined by the metadata. They are not validated, because a newer version may add one. */
 function toOutcome({ ok, value, error, message }: OutcomeRow): Outcome {
   return ok ? { ok, value } : { ok, error: error as Refusal, message }
 }

@@ -1,4 +1,7 @@
-/** What nodes send each other: the cores' messages, and what their drivers add. All of it is lost without harm. */
+/**
+ * The messages that nodes send each other: those of the cores, and those that their drivers add. Any of them may be
+ * lost without harm.
+ */
 import type { DiskId, LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
@@ -9,7 +12,7 @@ import type { Message as RaftMessage } from '../raft/messages.ts'
 export type PeerMessage =
   | { readonly type: 'raft'; readonly message: RaftMessage }
   | { readonly type: 'chain'; readonly message: ChainMessage }
-  /** A command on its way to the Raft leader; passed on once by a node that is not. */
+  /** A command for the Raft leader. A node that is not the leader forwards it once. */
   | {
       readonly type: 'propose'
       readonly requestId: TopicId
@@ -17,31 +20,37 @@ export type PeerMessage =
       readonly origin: NodeId
       readonly hops: number
     }
-  /** The leader has applied it. For a node that does not have the log (yet); others see it in their own. */
+  /**
+   * The leader has applied the command. This is for a node that does not have the log (yet); other nodes see the
+   * outcome in their own log.
+   */
   | {
       readonly type: 'proposed'
       readonly requestId: TopicId
       readonly outcome: Outcome
       readonly recordedIncarnation: number
     }
-  /** `isFull`: the sender waits for room on its disk. `wasFull`: it has some again, and not for long. */
+  /**
+   * Renews the sender's lease. `isFull` means that its disk is full. `wasFull` means that it has regained free space
+   * only recently.
+   */
   | {
       readonly type: 'renew'
       readonly incarnation: number
       readonly sentAtMs: number
       readonly isFull: boolean
       readonly wasFull: boolean
-      /** It cannot write to the object store, and other nodes can. */
+      /** True if the sender cannot write to the object store while other nodes can. */
       readonly lacksStore: boolean
-      /** Of its disk; 0 where that is not known. */
+      /** The size and free space of the sender's disk; 0 if unknown. */
       readonly totalBytes: number
       readonly freeBytes: number
-      /** Once a second. */
+      /** Set once a second. */
       readonly load: LoadReport | null
     }
   /**
-   * `knownThrough`: what the leader may have acted on, of the metadata's log; the holder has to know it too. `full` and
-   * `wereFull`: all nodes that say so of their disks.
+   * Grants a lease. `knownThrough` is the metadata log index up to which the leader may have acted; the holder must
+   * have applied that much too. `full` and `wereFull` list all nodes that report `isFull` and `wasFull`.
    */
   | {
       readonly type: 'granted'
@@ -56,26 +65,35 @@ export type PeerMessage =
       /** In response to a load report. */
       readonly balance: BalanceStatus | null
     }
-  /** From the leader's controller to a chain core. */
+  /** An order from the controller to a node's chain core. */
   | { readonly type: 'order'; readonly incarnation: number; readonly event: ChainOrder }
-  /** Asks the leader how far the metadata's log is committed by now; `token` is the asker's. */
+  /**
+   * Asks the leader for the current commit index of the metadata log. The sender chooses `token`, which the response
+   * repeats.
+   */
   | { readonly type: 'askCommit'; readonly token: number }
-  /** Null: the one that was asked does not lead, or cannot tell now. */
+  /** The response to `askCommit`. `index` is null if the responder is not the leader or cannot confirm that now. */
   | { readonly type: 'commit'; readonly token: number; readonly index: LogIndex | null }
-  /** The sender is about to stop, and hands over what it has: it gets no new work. To everybody. */
+  /** Sent to all nodes: the sender is shutting down and handing over its work, so it must get no new work. */
   | { readonly type: 'leaving'; readonly incarnation: number }
   /** To the leader: the sender waits until the object store has the metadata up to this value of `Metadata.applied`. */
   | { readonly type: 'askStored'; readonly applied: number }
   /** The object store has that state of the metadata. */
   | { readonly type: 'stored'; readonly era: number; readonly applied: number; readonly nextProducerId: number }
-  /** The journal of this disk was durable up to this group: the sender's own disk, or the receiver's as the sender last heard of it. */
+  /**
+   * The journal of disk `diskId` was durable up to this group. The disk is either the sender's own, or the receiver's
+   * as the sender last heard of it.
+   */
   | { readonly type: 'synced'; readonly diskId: DiskId; readonly incarnation: number; readonly group: number }
-  /** `sentAtMs`: by the sender's monotonic clock; it comes back in the response. */
+  /** `sentAtMs` is the sender's monotonic time, which the response repeats. */
   | { readonly type: 'askTime'; readonly sentAtMs: number }
-  /** `wallMs`: the sender's own clock. `clusterMs`: the cluster's time as the sender knows it, or -1. */
+  /**
+   * The response to `askTime`. `wallMs` is the sender's own wall clock. `clusterMs` is the cluster's time as the sender
+   * knows it, or -1.
+   */
   | { readonly type: 'time'; readonly sentAtMs: number; readonly wallMs: number; readonly clusterMs: number }
 
-/** Established by the handshake of a connection, so it comes with each message. */
+/** The sender's identity. The connection's handshake establishes it, and it is passed along with each message. */
 export interface Sender extends Peer {
   readonly clusterId: string
 }

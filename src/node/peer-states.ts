@@ -1,4 +1,4 @@
-/** What a node knows of the others from its own connections, beside what the metadata says of them. */
+/** What a node knows about the other nodes from its own connections, in addition to the metadata. */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Metadata } from '../cluster/metadata.ts'
@@ -6,7 +6,7 @@ import type { NodeView } from './view.ts'
 
 interface Connection {
   readonly peer: Peer
-  /** The cluster knows the boot behind it, and the chain core knows that it can be reached. */
+  /** True once the peer's incarnation is registered and the chain core has been notified that it is reachable. */
   isGreeted: boolean
 }
 
@@ -14,7 +14,7 @@ export class PeerStates {
   readonly #connections = new Map<NodeId, Connection>()
   readonly #lost = new Set<NodeId>()
   readonly #heardMs = new Map<NodeId, number>()
-  /** Boots that have said that they are about to stop. */
+  /** The incarnation of each node that has announced its shutdown. */
   readonly #leaving = new Map<NodeId, number>()
 
   get connected(): Iterable<NodeId> {
@@ -25,7 +25,7 @@ export class PeerStates {
     return Array.from(this.#connections.values(), ({ peer }) => peer)
   }
 
-  /** Nodes whose connection broke and does not stand again. */
+  /** Nodes whose connection broke and has not been re-established. */
   get lost(): ReadonlySet<NodeId> {
     return this.#lost
   }
@@ -39,7 +39,10 @@ export class PeerStates {
     this.#lost.add(nodeId)
   }
 
-  /** A connection counts once the cluster knows the boot behind it: one that it does not know holds no replicas. */
+  /**
+   * Calls `onUp` for each connection whose peer's incarnation has become registered. An unregistered incarnation holds
+   * no replicas, so its connection does not count yet.
+   */
   greet(view: Pick<NodeView, 'metadata'>, onUp: (peer: Peer) => void): void {
     for (const [nodeId, connection] of this.#connections) {
       const { peer, isGreeted } = connection

@@ -1,6 +1,6 @@
 /**
- * The world as a node of a cluster needs it. Production and the simulator each bring their own: clock, chance, sockets and disk
- * are theirs, everything between is `node.ts`.
+ * The interfaces through which a cluster node reaches its environment. Production and the simulator each supply their
+ * own clock, randomness, sockets and disk. Everything in between is `node.ts`.
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import type { ChainEffect, ChainEvent, ChainRecord, RestoredSegment } from '../chain/events.ts'
@@ -26,23 +26,26 @@ import type { PeerMessage } from './peer-messages.ts'
 
 export interface NodePorts {
   readonly clock: Clock
-  /** The same as `clock`, where that is compared with the other nodes' clocks. */
+  /** The same object as `clock`, if that clock is compared with the other nodes' clocks. */
   readonly clusterClock?: ClusterClock | null
   readonly random: Random
   readonly network: Network<PeerMessage>
   readonly store: NodeStore
   readonly hooks: NodeHooks
-  /** The bytes that clients have produced to a partition and fetched from it here so far; always the same object. */
+  /**
+   * The byte counters of what clients have produced to a partition and fetched from it on this node. Always returns the
+   * same object for a partition.
+   */
   readonly trafficOf?: (partition: PartitionId) => TrafficCounters | undefined
-  /** Sees what the cores do. Production has none. */
+  /** Observes what the cores do. Not set in production. */
   readonly observer?: NodeObserver
 }
 
 export type RaftSave = Extract<RaftEffect, { do: 'persist' | 'saveSnapshot' }>
 
 /**
- * Which disk this is, and which boots of the node it knows of: `attempted` is on the disk before the cluster is asked to register
- * that boot, `confirmed` afterwards.
+ * Identifies the disk and the node's incarnations that it knows of. `attempted` is saved before the cluster is asked to
+ * register that incarnation, and `confirmed` afterwards.
  */
 export interface BootIdentity {
   readonly nodeId: NodeId
@@ -52,76 +55,98 @@ export interface BootIdentity {
 }
 
 /**
- * The node's disk. Nothing here waits: when something is durable, the node is told (`raftSaved`, `written`, `identitySaved`),
- * never from within the call that asked for it. Each of the three kinds becomes durable in its own order, and says nothing of
- * the other two. A store that cannot keep something tells whoever runs the node, who ends it.
+ * The node's disk. No method blocks. When something is durable, the node is notified (`raftSaved`, `written`,
+ * `identitySaved`), but never from within the call that requested it. Each of these three kinds of writes becomes
+ * durable in its own order, and implies nothing about the other two. If a write fails, the store reports that to the
+ * code that runs the node, which stops it.
  */
 export interface NodeStore extends SegmentStore {
-  /** What Raft must not forget. After `replacesLog` no entry that was saved before may come back, be it below or above. */
+  /**
+   * Persists Raft's state. After a save with `replacesLog`, no entry that was saved earlier may reappear, whatever its
+   * index.
+   */
   saveRaft(save: RaftSave): void
-  /** The segments' records, numbered 1, 2, 3 …; they are visible to the questions of `SegmentStore` at once. */
+  /**
+   * Persists a record of the chain core. Writes are numbered 1, 2, 3 …, and the queries of `SegmentStore` see them at
+   * once.
+   */
   write(write: number, record: ChainRecord): void
   saveIdentity(identity: BootIdentity): void
-  /** It waits for room on its disk: others send it nothing new while they can do without. */
+  /** True while the disk is full. Other nodes then send this one no new work if they can avoid it. */
   readonly isFull: boolean
-  /** The last group of its journal that is synced. It never goes back, over restarts too. Left out where there is no such number. */
+  /**
+   * The last synced group of the journal. It never decreases, even across restarts. Absent if the store has no such
+   * number.
+   */
   readonly durableGroup?: number
-  /** Its journal commits at intervals now. Left out for no. */
+  /** True while the journal commits at intervals. Defaults to false. */
   readonly isPaced?: boolean
-  /** Of its disk, some seconds ago. Null or left out where that is not known. */
+  /** The disk's space as of a few seconds ago. Null or absent if unknown. */
   readonly space?: Space | null
-  /** Whether files are left of a copy that was dropped; of any copy of a topic. */
+  /** Whether a dropped replica still has files. `hasFilesOf` checks the same for all replicas of a topic. */
   hasFiles(segment: SegmentId): boolean
   hasFilesOf(topicId: TopicId): boolean
-  /** Copies that compaction made here, and that the record names from now on. Left out where there are none. */
+  /**
+   * Returns the replicas that compaction wrote on this node and that the partition's record now lists. Absent if the
+   * store has no such replicas.
+   */
   adopt?(partition: PartitionId, record: Partition | null): readonly RestoredSegment[]
-  /** What the disk held of segments when the node started. Asked once, when the cluster knows this boot. */
+  /** The segments that the disk held when the node started. Called once, when this incarnation is registered. */
   restored(): readonly RestoredSegment[]
 }
 
-/** What the rest of the process hears. Called between two steps of the cores, so that all of the node may be asked and told. */
+/**
+ * The node's notifications to the rest of the process. They are called between two steps of the cores, so a hook may
+ * call any method of the node.
+ */
 export interface NodeHooks {
-  /** The cluster knows this boot: `chain` is there, and the node takes part. */
+  /** This incarnation is registered with the cluster: `chain` exists, and the node takes part. */
   readonly onRegistered?: () => void
-  /** Only with `takesBack`: the metadata is current. The chain begins when `Node.tookBack` is called. */
+  /**
+   * Called only with `takesBack`, once the metadata is current. The chain core starts when `Node.tookBack` is called.
+   */
   readonly onTakeBack?: () => void
-  /** The metadata has changed: these topics were made, altered or deleted, or partitions of them were. Null: anything may have. */
+  /**
+   * These topics, or partitions of them, were created, altered or deleted. Null means that any topic may have changed.
+   */
   readonly onTopics?: (changed: ReadonlySet<TopicId> | null) => void
   /** Entries of the metadata's log were applied. */
   readonly onApplied?: () => void
-  /** The start found something of these, and the cluster has no such topics: it goes now. */
+  /**
+   * This node found data of these partitions at startup, but the cluster has no such topics. The data is now deleted.
+   */
   readonly onUnknown?: (partitions: readonly PartitionId[]) => void
-  /** There may be fewer users than before: who has logged in as one of them must go. */
+  /** Users may have been deleted. Connections that are authenticated as one of them must be closed. */
   readonly onUsersGone?: () => void
-  /** Readers of this partition may see more, at this node. */
+  /** More records of this partition may be readable on this node. */
   readonly onReadable?: (partition: PartitionId, highWatermark: Offset) => void
-  /** The Raft leader is another one, or none that this node knows. */
+  /** The Raft leader has changed. `leader` is null if this node knows of none. */
   readonly onLeader?: (leader: NodeId | null) => void
-  /** The controller has told how the load is spread; about once a second. */
+  /** The controller has reported how the load is spread. Called about once a second. */
   readonly onBalance?: (status: BalanceStatus) => void
-  /** Others vote than before, or are to. */
+  /** The set of voters has changed, or is about to. */
   readonly onMembership?: () => void
   /**
-   * The node goes on as another boot than the one that it introduced itself as: connections made as `peer` was before are to be
-   * made anew. Only a new disk under the id of a node that was there before comes to this.
+   * The node continues with a different incarnation than it first announced, so connections made under the old one must
+   * be re-established. This happens only to a new disk that takes the id of an earlier node.
    */
   readonly onRenamed?: (peer: Peer) => void
   /**
-   * The node has stopped and answers nothing more: something that must never be, a refused registration among it. `cause`: what was
-   * thrown, if it was.
+   * The node has stopped after a fatal condition, such as a refused registration, and no longer responds. `cause` is
+   * the thrown error, if any.
    */
   readonly onHalt: (sentence: string, cause?: unknown) => void
 }
 
-/** For a witness; called right where it happens. It must change nothing. */
+/** Hooks for the simulator's witness, called synchronously as things happen. They must not change anything. */
 export interface NodeObserver {
   readonly onRaftSend: (message: RaftMessage) => void
   readonly onRole: (role: Role, term: number) => void
-  /** Before it is applied. */
+  /** Called before the entry is applied. */
   readonly onEntry: (entry: RaftEntry) => void
   readonly onRestore: () => void
   readonly onChainStart: (restored: readonly RestoredSegment[]) => void
-  /** Before the effects are performed. */
+  /** Called before the effects are performed. */
   readonly onChainStep: (event: ChainEvent, effects: readonly ChainEffect[]) => void
   readonly onLeaseOver: (lease: GrantorEffect) => void
   readonly trace: (line: () => string) => void
@@ -132,35 +157,40 @@ export interface NodeSettings {
   readonly chain: ChainSettings
   readonly liveness: LivenessSettings
   readonly controller: ControllerSettings
-  /** How often the cores are told the time while this node has others around it. */
+  /** The interval at which the cores get a tick while the cluster has other nodes. */
   readonly tickMs: number
   readonly raftTickMs: number
-  /** Between two looks of the Raft leader at everything. */
+  /** The interval between the controller's checks of the cluster. */
   readonly controlMs: number
-  /** A command without an answer is asked for again after this. */
+  /** A command without a response is sent again after this long. */
   readonly proposeTimeoutMs: number
-  /** Entries of the metadata's log between two snapshots; 0: only `saveSnapshot` takes any. */
+  /** The number of metadata log entries between two snapshots. With 0, only `saveSnapshot` takes snapshots. */
   readonly snapshotEntries: number
 }
 
-/** What a node begins with. */
+/** The state with which a node starts. */
 export interface NodeStart {
   readonly settings: NodeSettings
   readonly identity: BootIdentity
-  /** What the disk has of Raft's. */
+  /** The Raft state recovered from disk. */
   readonly raft: RaftOptions['restored']
-  /** A founder's cluster; empty for a node that is to be let in. Counts where `raft` names no members. */
+  /** The members of a newly founded cluster; empty for a joining node. Used only if `raft` names no members. */
   readonly initialMembership: Membership
-  /** Whom to ask before a leader is known: every node that there may be. */
+  /** The nodes to contact before a leader is known: every node that may exist. */
   readonly nodeIds: () => readonly NodeId[]
   readonly addresses: readonly NodeAddress[]
   readonly rack: string
-  /** Left out for `both`. */
+  /** Defaults to `both`. */
   readonly role?: NodeRole | undefined
-  /** The life before this one ended in order, and the disk has all that it ever acknowledged. */
+  /**
+   * True if the previous incarnation shut down gracefully, so that the disk has everything that it ever acknowledged.
+   */
   readonly wasClean: boolean
-  /** The disk is a backup of one of several nodes, and has not seen the cluster begin a new life yet. */
+  /**
+   * True if the disk was restored from a backup of one of several nodes, and has not yet seen the cluster begin a new
+   * generation.
+   */
   readonly isRestored?: boolean
-  /** The disk has rejoined, and has replicas that the cluster may lack. */
+  /** True if the disk has rejoined, and has replicas that the cluster may lack. */
   readonly takesBack?: boolean
 }

@@ -1,6 +1,6 @@
 /**
- * Commands for the metadata: any node asks, the leader decides, everybody sees the outcome in the log. A request keeps its id
- * however often, and of whomever, it is asked, so it is applied once.
+ * Proposals of metadata commands: any node proposes, the Raft leader decides, and every node sees the outcome in the
+ * log. A request keeps its id however often and to whichever node it is sent, so it is applied once.
  */
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
@@ -17,24 +17,27 @@ type Propose = Extract<PeerMessage, { type: 'propose' }>
 
 interface ChainRequest {
   readonly id: TopicId
-  /** How much of the log this node had applied when it first asked. */
+  /** How much of the log this node had applied when it first sent the request. */
   readonly seen: number
 }
 
-/** Requests of the chain core that are remembered before those that it has done with are looked for. */
+/** When this many requests of the chain core are remembered, the finished ones are removed. */
 const chainRequestsMax = 1000
 
 export class Proposals {
   readonly #node: NodeView
   readonly #raft: RaftDriver
   readonly #requests: Requests
-  /** Of other nodes, taken by this leader: whom to tell. */
+  /** For each request that this leader accepted from another node, the node to notify of the outcome. */
   readonly #origins = new Map<TopicId, NodeId>()
-  /** In this leader's log, and not applied yet: who asks again will see the outcome. */
+  /**
+   * Requests that are in this leader's log but not applied yet. A retry of one is not appended again, and sees the same
+   * outcome.
+   */
   readonly #logged = new Set<TopicId>()
   readonly #ofChain = new Map<number, ChainRequest>()
   #sweepAt = chainRequestsMax
-  /** Snapshots that have taken the place of entries which this node never saw. */
+  /** Counts the snapshots that were installed in place of entries that this node never saw. */
   #snapshots = 0
 
   constructor(node: NodeView, raft: RaftDriver) {
@@ -43,7 +46,7 @@ export class Proposals {
     this.#requests = new Requests(node.settings.proposeTimeoutMs, (request, to) => this.#send(request, to))
   }
 
-  /** Nothing waits for an answer. */
+  /** Whether no request is waiting for a response. */
   get isEmpty(): boolean {
     return this.#requests.isEmpty
   }
@@ -53,10 +56,12 @@ export class Proposals {
   }
 
   /**
-   * For the rest of the program: `onEnd` is called when the command is applied here, or will not be in time.
+   * Proposes a command for the rest of the program. `onEnd` is called when the command is applied on this node, or when
+   * it times out.
    *
-   * It never hears "too old", which says nothing about the command. A node that has applied every entry since it asked knows that the
-   * command was not among them, and that all repetitions will be refused too: so it asks anew. After a snapshot it does not know.
+   * `onEnd` never gets the refusal "too old", which says nothing about the command. If this node has applied every
+   * entry since the request, it knows that the command was not among them and that all retries will be refused too, so
+   * it proposes under a new id. After a snapshot it cannot know that, and reports a timeout.
    */
   propose(command: Command, timeoutMs: number, onEnd: Request['onEnd'], id = this.newId()): void {
     const [deadlineMs, snapshots] = [this.#nowMs + timeoutMs, this.#snapshots]
@@ -68,7 +73,10 @@ export class Proposals {
     this.ask({ id, command, seen: this.#node.metadata.applied, answeredBy: 'log', timeoutMs, onEnd: onResult })
   }
 
-  /** What the leader wants to have said; it looks again at what came of it, and asks anew. */
+  /**
+   * Proposes a command of the controller without waiting for the outcome. The controller checks the state later and
+   * proposes again if needed.
+   */
   tell(command: Command): void {
     const { proposeTimeoutMs: timeoutMs } = this.#node.settings
     const seen = this.#node.metadata.applied
@@ -90,7 +98,10 @@ export class Proposals {
     this.#requests.ask({ id, command, answeredBy, deadlineMs: nowMs + wish.timeoutMs, onEnd, isForLate }, nowMs)
   }
 
-  /** The same number is the same request, as long as the core may ask for it. */
+  /**
+   * Proposes a command of the chain core. The same `proposal` number maps to the same request id for as long as the
+   * core may retry it.
+   */
   forChain(chain: Chain, proposal: number, command: ChainCommand, onOutcome: (outcome: ProposalOutcome) => void): void {
     if (this.#ofChain.size >= this.#sweepAt) this.#forgetEnded(chain)
     const known = this.#ofChain.get(proposal) ?? { id: this.newId(), seen: this.#node.metadata.applied }
@@ -105,7 +116,7 @@ export class Proposals {
     })
   }
 
-  /** One that came over the network, or is this leader's own. */
+  /** Handles a proposal that came over the network, or one of this leader's own. */
   take(message: Propose): void {
     const { requestId, origin, hops, command } = message
     const { isLeader, leader, peer } = this.#node
@@ -123,7 +134,7 @@ export class Proposals {
     }
   }
 
-  /** The command is applied here. */
+  /** Called when a command has been applied on this node. */
   applied(id: TopicId, outcome: Outcome): void {
     this.#requests.applied(id, outcome)
     this.#logged.delete(id)
@@ -144,7 +155,10 @@ export class Proposals {
     this.#requests.restored(this.#node.metadata.outcomes)
   }
 
-  /** Another leads; or `to` has come, and may know who does. */
+  /**
+   * Resends all pending requests. Called when the leader has changed, or when node `to` has connected and may know the
+   * leader.
+   */
   askAgain(to: NodeId | null = null): void {
     this.#requests.askAgain(this.#nowMs, to)
   }
@@ -171,7 +185,7 @@ export class Proposals {
     const message: Propose = { type: 'propose', requestId, command, origin: peer.nodeId, hops: 0 }
     if (isLeader) this.take(message)
     else if ((leader ?? to) !== null) this.#node.tell((leader ?? to) as NodeId, message)
-    // A new node has nobody who would tell it of a leader: somebody will know.
+    // An unregistered node is not told who the leader is, so it sends to all nodes; one of them will know.
     else if (!isRegistered) for (const other of others) this.#node.tell(other, message)
     else if (others.length > 0) this.#node.tell(others[draw(this.#node, others.length)] as NodeId, message)
   }
@@ -188,7 +202,9 @@ export class Proposals {
   }
 }
 
-/** Not random: nodes that ask under one id must ask anew under one id. */
+/**
+ * Derives a retry's new id deterministically: nodes that proposed under the same id must also retry under the same id.
+ */
 function successorOf(id: TopicId): TopicId {
   const head = (Number.parseInt(id.slice(0, 4), 16) + 1) % 0x10000
   return `${head.toString(16).padStart(4, '0')}${id.slice(4)}` as TopicId

@@ -1,11 +1,11 @@
 /**
- * Drives the Raft core: feeds it one event after the other, and performs its effects in their order. A message that implies a
- * write waits until that is durable.
+ * The driver of the Raft core: feeds it one event at a time and performs its effects in order. A message that implies a
+ * write is held until that write is durable.
  *
- *     propose → saveRaft → (sync) saved → apply → the machine
+ *     propose → saveRaft → (sync) saved → apply → the state machine
  *                  └─ send after it is saved
  *
- * A group of one elects itself at once and needs no ticks.
+ * A cluster of one node elects itself at once and needs no ticks.
  */
 import type { LogIndex, NodeId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
@@ -22,23 +22,23 @@ import type { RaftEntry } from '../raft/storage.ts'
 import { ConfirmedLead } from './confirmed-lead.ts'
 import type { RaftSave } from './ports.ts'
 
-/** What the entries are for, and who hears of the rest. */
+/** The state machine to which entries are applied. It also receives Raft's other notifications. */
 export interface RaftMachine {
   readonly apply: (entry: RaftEntry) => void
-  /** A run of entries has been applied, or a snapshot restored. */
+  /** Called after a sequence of entries has been applied, or a snapshot restored. */
   readonly afterApply: () => void
   readonly restore: (snapshot: Snapshot) => void
-  /** Null: this state is not compared. */
+  /** Returns null if this state should not be compared between members. */
   readonly checksum: () => number | null
-  /** The whole state. */
+  /** Encodes the whole state. */
   readonly encode: () => Buffer
-  /** The state before the first entry. */
+  /** Encodes the state before the first entry. */
   readonly encodeEmpty: () => Buffer
   readonly onRole: (role: Role, term: number) => void
   readonly onMembership: () => void
-  /** The applied state is not the leader's. */
+  /** Called when the applied state differs from the leader's. */
   readonly onDiverged: (index: LogIndex) => void
-  /** The log lacks entries that this member has acknowledged. */
+  /** Called when the log lacks entries that this member has acknowledged. */
   readonly onLostEntries: () => void
 }
 
@@ -47,15 +47,15 @@ export interface RaftDriverOptions extends Pick<RaftOptions, 'self' | 'settings'
   readonly clock: Clock
   readonly save: (save: RaftSave) => void
   readonly send: (message: Message) => void
-  /** A fresh draw, from the least election timeout up to its double. */
+  /** Returns a new random election timeout, between the minimum and twice the minimum. */
   readonly drawElectionTicks: () => number
 }
 
-/** Members compare their states at these indexes. */
+/** Members compare their states at every index that is a multiple of this. */
 const checksumEvery = 16
 /**
- * By itself a node has nobody to compare with, and the first sum after a start costs as much as there are segments. Until it is taken, what
- * has changed is kept for it.
+ * A standalone broker has no member to compare with, and the first checksum after a start takes time in proportion to
+ * the number of segments. It still takes one now and then, because changes are kept in memory until the next checksum.
  */
 const checksumEveryAlone = 16 * 1024
 
@@ -67,11 +67,11 @@ export class RaftDriver {
   readonly #options: RaftDriverOptions
   readonly #events: RaftEvent[] = []
   #isStepping = false
-  /** Messages that wait for a write, in its order. */
+  /** Messages that wait for a write, in write order. */
   readonly #held: { readonly after: Write; readonly message: Message }[] = []
   #saved: Write = 0
   #token: Token = 0
-  /** Until the core has taken or refused them. */
+  /** Proposals that the core has not yet accepted or refused. */
   readonly #asked = new Map<Token, OnRefused>()
   readonly #reads = new Map<Token, OnRead>()
   readonly #confirmed: ConfirmedLead
@@ -114,23 +114,23 @@ export class RaftDriver {
     return lastIndex(this.#raft.log)
   }
 
-  /** Up to here a snapshot stands for the log. */
+  /** The index up to which a snapshot replaces the log. */
   get snapshotIndex(): number {
     return this.#raft.snapshot?.index ?? 0
   }
 
-  /** All that this member has, committed or not. */
+  /** This member's whole log, committed or not. */
   get log(): Pick<RaftOptions['restored'], 'snapshot' | 'entries'> {
     return { snapshot: this.#raft.snapshot, entries: this.#raft.log.entries }
   }
 
-  /** The only member needs nobody's vote, and no ticks. */
+  /** Whether this node is the only member. It then needs no votes and no ticks. */
   get isAlone(): boolean {
     const [seat, ...others] = this.membership
     return others.length === 0 && seat?.role === 'voter' && this.#isSelf(seat)
   }
 
-  /** Of a leader: for how long it may have been replaced without knowing it. The only voter cannot be. */
+  /** For a leader: for how long it may have been replaced without knowing it. Always 0 for the only voter. */
   get unconfirmedMs(): number {
     const hasRivals = this.membership.some(seat => seat.role === 'voter' && !this.#isSelf(seat))
     return hasRivals ? Math.max(this.#options.clock.monotonicMs() - this.#confirmed.atMs, 0) : 0
@@ -145,7 +145,8 @@ export class RaftDriver {
   }
 
   receive(message: Message): void {
-    // A heartbeat commits no more than the follower has acknowledged, and the leader never sends those entries again.
+    // A heartbeat never commits more than the follower has acknowledged. If it is ahead of the log, entries were lost,
+    // and the leader will never resend them.
     const isAhead = message.type === 'heartbeat' && message.term >= this.#raft.term && message.commit > this.last
     if (isAhead && isSound(message) && this.#isSelf(message.to)) {
       this.#options.machine.onLostEntries()
@@ -167,7 +168,7 @@ export class RaftDriver {
     this.feed({ type: 'persisted', write })
   }
 
-  /** Who takes it sees it applied; `onRefused` is called where nothing has happened. */
+  /** The caller learns of success by seeing the entry applied. `onRefused` is called if nothing was appended. */
   propose(data: Buffer, onRefused: OnRefused): void {
     const token = ++this.#token
     this.#asked.set(token, onRefused)
@@ -180,20 +181,26 @@ export class RaftDriver {
     this.feed({ type: 'changeMembership', token, change })
   }
 
-  /** `onRead` gets the index behind which nothing was committed when this was asked; null where this member cannot tell. */
+  /**
+   * A ReadIndex request. `onRead` gets an index that covers everything committed at the time of the call, or null if
+   * this member cannot confirm one.
+   */
   read(onRead: OnRead): void {
     const token = ++this.#token
     this.#reads.set(token, onRead)
     this.feed({ type: 'read', token })
   }
 
-  /** Lets a snapshot stand for all that is applied. */
+  /** Takes a snapshot of everything that is applied. */
   saveSnapshot(): void {
     if (this.#applied <= this.snapshotIndex) return
     this.feed({ type: 'snapshotTaken', index: this.#applied, data: this.#options.machine.encode() })
   }
 
-  /** The same with a state that was encoded over some time: `index` is what was applied when that began. */
+  /**
+   * Like `saveSnapshot`, for a state that was encoded over some time. `index` is the applied index when the encoding
+   * began.
+   */
   keepSnapshot(index: LogIndex, data: Buffer): void {
     this.feed({ type: 'snapshotTaken', index, data })
   }
@@ -253,7 +260,7 @@ export class RaftDriver {
       case 'membership':
         machine.onMembership()
         break
-      // Whoever asked hears nothing, and asks again.
+      // The proposer gets no response, and retries.
       case 'dropped':
         break
       case 'diverged':

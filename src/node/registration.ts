@@ -1,11 +1,11 @@
 /**
- * Who this node is, and how the cluster comes to know each of its boots: the number that it is about to try is on the disk before
- * it asks, and confirmed there afterwards.
+ * Registers each incarnation of this node with the cluster. The incarnation number is saved on disk as attempted before
+ * the request is sent, and as confirmed afterwards.
  *
- *     save attempted ──► ask, until there is an answer ──► registered ──► save confirmed
+ *     save attempted ──► retry until there is a response ──► registered ──► save confirmed
  *
- * So whatever was recorded of this disk lies between the two, however the node crashed, and an old copy of the directory is
- * recognised.
+ * So however the node crashes, the incarnation that the cluster has recorded for this disk lies between the two
+ * numbers, and a stale copy of the data directory is detected.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
@@ -20,18 +20,18 @@ import type { NodeView } from './view.ts'
 
 export interface RegistrationHooks {
   readonly onRegistered: () => void
-  /** The node goes on as another boot than it has said. */
+  /** The node continues with a different incarnation than it first announced. */
   readonly onRenamed: () => void
   readonly onRefused: (sentence: string, cause?: RefusedDisk) => void
   readonly onTakeBack: () => void
 }
 
 /**
- * A new disk under the id of a node that still counts as up is refused until that one's lease is over. Whoever is refused for
- * longer than this was given an id that is taken.
+ * A new disk with the id of a node that still counts as up is refused until that node's lease expires. A node that is
+ * refused for longer than this was given an id that is in use.
  */
 const refusedMsMax = 60_000
-/** Whoever is asked may not know a leader yet. */
+/** The retry interval. The node that receives the request may not know a leader yet. */
 const askMs = 100
 
 export class Registration {
@@ -39,14 +39,14 @@ export class Registration {
   readonly #proposals: Proposals
   readonly #start: Pick<NodeStart, 'addresses' | 'rack' | 'role' | 'wasClean' | 'isRestored' | 'takesBack'>
   readonly #hooks: RegistrationHooks
-  /** What the disk knew before this attempt. */
+  /** The identity on disk before this attempt. */
   #before: BootIdentity
   #incarnation: number
   #request: TopicId
   isRegistered = false
   #askAgainMs = Number.POSITIVE_INFINITY
   #refusedSinceMs: number | null = null
-  /** The highest number that this node's id is known to have had, and one more. */
+  /** One more than the highest incarnation that this node id is known to have had. */
   #free = 0
   #refusal: string | RefusedDisk | null = null
   #takeBack: 'due' | 'under way' | 'over'
@@ -57,7 +57,8 @@ export class Registration {
     this.#proposals = proposals
     this.#start = start
     this.#hooks = hooks
-    // The metadata that the cluster goes on with may be from before this backup or after it: any recorded boot is in order.
+    // The metadata with which the cluster continues may be older or newer than this backup, so any recorded incarnation
+    // is acceptable.
     this.#before = start.isRestored === true ? { ...start.identity, confirmed: 0 } : start.identity
     this.#incarnation = Math.max(start.identity.confirmed, start.identity.attempted) + 1
     this.#request = proposals.newId()
@@ -73,8 +74,8 @@ export class Registration {
   start(): void {
     const { nodeId, diskId, confirmed, attempted } = this.#before
     const known = this.#node.metadata.nodes.get(nodeId)
-    // The start before may have ended after its registration and before it was noted. It is noted now, before a further attempt
-    // takes its place.
+    // The previous start may have ended after it registered and before it saved the confirmation. Confirm it now,
+    // before a new attempt overwrites it.
     const isUnnoted = known?.diskId === diskId && known.incarnation === attempted && confirmed < attempted
     if (isUnnoted && this.#start.isRestored !== true) {
       this.#before = { ...this.#before, confirmed: attempted }
@@ -82,14 +83,14 @@ export class Registration {
     this.#save()
   }
 
-  /** Each save in its order. */
+  /** Called for each completed save of the identity, in order. */
   saved(identity: BootIdentity): void {
     if (typeof this.#refusal === 'string') this.#hooks.onRefused(this.#refusal)
     else if (this.#refusal !== null) this.#hooks.onRefused(this.#refusal.message, this.#refusal)
     else if (!this.isRegistered && identity.attempted === this.#incarnation) this.#ask()
   }
 
-  /** The leader knows of a boot with that number: one that registers has to be later. */
+  /** Records that the leader knows this incarnation of the node. A new registration must use a higher one. */
   heardOf(recorded: number): void {
     this.#free = Math.max(this.#free, recorded + 1)
   }
@@ -101,15 +102,21 @@ export class Registration {
     else this.#ask()
   }
 
-  /** The answer may have been lost, and the log tells. */
+  /**
+   * Whether the metadata already records this incarnation. The response may have been lost, but the log shows the
+   * outcome.
+   */
   get #isRecorded(): boolean {
     const known = this.#node.metadata.nodes.get(this.#before.nodeId)
-    // A newer backup of another node may know a boot with this number.
+    // A newer backup of another node may record an earlier incarnation with the same number.
     const isOwn = this.#start.isRestored !== true || known?.registeredBy === this.#request
     return known?.incarnation === this.#incarnation && known.diskId === this.#before.diskId && isOwn
   }
 
-  /** The disk's metadata may be of a history that the cluster has abandoned: the chain must not begin with it. */
+  /**
+   * The disk's metadata may belong to a history that the cluster has abandoned, and the chain core must not start with
+   * that.
+   */
   get #needsCurrentMetadata(): boolean {
     return this.#start.isRestored === true || this.#takeBack === 'due'
   }
@@ -129,7 +136,10 @@ export class Registration {
     else this.#register()
   }
 
-  /** A single role is of a feature level that the cluster may not have yet. A node that founds the cluster raises it, too. */
+  /**
+   * A node with a single role needs a feature level that the cluster may not have yet. A node that founds the cluster
+   * raises it too.
+   */
   #raiseLevel(): void {
     this.#proposals.ask({
       id: this.#proposals.newId(),
@@ -151,7 +161,10 @@ export class Registration {
     })
   }
 
-  /** Another disk under this node's id, or a backup: the cluster knows higher numbers. */
+  /**
+   * Switches to an unused incarnation number. The cluster knows higher ones if this is a new disk with an existing node
+   * id, or a backup.
+   */
   #takeFreeNumber(): void {
     this.#before = { ...this.#before, attempted: this.#free - 1 }
     this.#incarnation = this.#free
@@ -168,14 +181,14 @@ export class Registration {
     const about = { addresses: [...addresses], rack, wasClean, featureLevel: newestFeatureLevel }
     const command: Command =
       role === 'both'
-        ? // A segment of which this disk has the only copy has no other writer to wait for.
+        ? // resume segments whose only replica is here
           { do: 'registerNode', ...boot, ...about, resumes: true }
         : { do: 'registerWithRole', ...boot, ...about, role }
     this.#proposals.ask({
-      // One request for each number: when its answer is lost, asking again gets the same one.
+      // One request id per incarnation number, so that a retry after a lost response gets the same outcome.
       id: this.#request,
       command,
-      // A node that is not registered may have nothing of the log.
+      // An unregistered node may have none of the log.
       seen: -1,
       answeredBy: 'leader',
       timeoutMs: askMs,
@@ -185,7 +198,7 @@ export class Registration {
   }
 
   #answered(incarnation: number, result: Outcome | RequestFailure): void {
-    // The answer to an earlier try does not register this one.
+    // A response to an earlier incarnation number does not register the current one.
     if (this.isRegistered || incarnation !== this.#incarnation || result === 'CLOSED') return
     const nowMs = this.#node.ports.clock.monotonicMs()
     if (typeof result !== 'string' && result.ok) {
@@ -197,7 +210,8 @@ export class Registration {
     else {
       this.heardOf(this.#node.metadata.recordedIncarnation(this.#before.nodeId))
       this.#askAgainMs = nowMs + askMs
-      // A refusal is final for its request: the node before may still count as up, and be down by the next try.
+      // A refusal is final for its request id, so retry under a new one. The earlier node with this id may count as up
+      // now, and as down by the next attempt.
       this.#request = this.#proposals.newId()
       this.#refusedSinceMs ??= nowMs
       const isFinal = this.#before.confirmed > 0 || result.error === 'FEATURE'
@@ -210,12 +224,15 @@ export class Registration {
     return canRejoin ? new RefusedDisk(message) : message
   }
 
-  /** The metadata has changed: somebody else may have started with this node's identity, or in its place. */
+  /**
+   * Called when the metadata has changed. Detects that another process has started with this node's identity or has
+   * replaced it.
+   */
   lookAround(): void {
     if (!this.isRegistered && this.#needsCurrentMetadata && this.#isRecorded) this.#registered()
     if (!this.isRegistered) return
     const { nodeId, diskId, incarnation } = this.peer
-    // As an error of the configuration, so that supervisors do not start the node again.
+    // A configuration error, so that supervisors do not restart the node.
     if (this.#node.metadata.lostDisks.has(diskId)) {
       throw new TidelogError(
         'CONFIG',
@@ -230,7 +247,10 @@ export class Registration {
     )
   }
 
-  /** A refused boot never was one: counted, it would bring an old copy nearer to what is recorded with every start. */
+  /**
+   * Restores the earlier identity, because a refused incarnation must not count. Otherwise each start of a stale
+   * directory would bring it closer to the recorded incarnation.
+   */
   #giveUp(refusal: string | RefusedDisk): void {
     this.#refusal = refusal
     this.#node.ports.store.saveIdentity(this.#before)

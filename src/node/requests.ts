@@ -1,12 +1,13 @@
 /**
- * Commands that a node has asked for and waits to hear of. Each is one request however often it is sent: the metadata applies
- * an id once. It is sent again when its wait is over, and at once when there is somebody else to ask.
+ * Tracks the metadata commands that this node has proposed and whose outcome it awaits. Each is one request however
+ * often it is sent, because the metadata applies an id once. A request is resent after a timeout, and at once when
+ * there is a new node to send it to.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 
-/** `TIMED_OUT`: the command may still be applied. After `OVERLOADED` it is not. */
+/** After `TIMED_OUT` the command may still be applied. After `OVERLOADED` it will not be. */
 export type RequestFailure = 'TIMED_OUT' | 'OVERLOADED' | 'CLOSED'
 
 const whyNoOutcome = {
@@ -21,14 +22,12 @@ export interface Request {
   readonly id: TopicId
   readonly command: Buffer
   /**
-   * `log`: the outcome counts when this node has applied the command itself. `leader`: the leader's word is enough; for what must
-   * not wait for the log, and for a node that may not have it.
+   * With `log`, the request ends when this node has applied the command itself. With `leader`, the leader's response is
+   * enough; this is for requests that must not wait for the log, and for nodes that may not have it.
    */
   readonly answeredBy: 'log' | 'leader'
   readonly deadlineMs: number
-  /**
-   * Called once; a request whose outcome is of use even after its time (`isForLate`) is called again with what it came to.
-   */
+  /** Called once. With `isForLate`, a request that timed out is called a second time if its outcome arrives later. */
   readonly onEnd: (result: Outcome | RequestFailure) => void
   readonly isForLate?: boolean
 }
@@ -39,7 +38,7 @@ interface Waiting {
   isOverdue: boolean
 }
 
-/** Answers still taken after their time; beyond it the oldest are forgotten. */
+/** How many timed-out requests still accept a late outcome. Beyond that, the oldest are forgotten. */
 const overdueMax = 1000
 
 export class Requests {
@@ -48,7 +47,7 @@ export class Requests {
   readonly #repeatMs: number
   readonly #send: (request: Request, to: NodeId | null) => void
 
-  /** `to`: null for whoever leads, as far as is known. */
+  /** `send` gets a null `to` for the current leader, as far as it is known. */
   constructor(repeatMs: number, send: (request: Request, to: NodeId | null) => void) {
     this.#repeatMs = repeatMs
     this.#send = send
@@ -58,7 +57,7 @@ export class Requests {
     return this.#waiting.size === this.#overdue
   }
 
-  /** The same id again is the same request, asked once more. */
+  /** Sends a request. A repeated id is a retry of the same request. */
   ask(request: Request, nowMs: number): void {
     if (this.#waiting.get(request.id)?.isOverdue === true) this.#overdue--
     this.#waiting.set(request.id, { request, askAgainMs: nowMs + this.#repeatMs, isOverdue: false })
@@ -70,12 +69,12 @@ export class Requests {
     if (this.#waiting.size > 0) this.#end(id, outcome)
   }
 
-  /** The leader says that it has. */
+  /** The leader reports that it has applied the command. */
   answered(id: TopicId, outcome: Outcome): void {
     if (this.#waiting.get(id)?.request.answeredBy === 'leader') this.#end(id, outcome)
   }
 
-  /** A snapshot came over the entries that were waited for; the outcomes that matter are remembered in it. */
+  /** A snapshot was installed in place of the awaited entries. It includes the outcomes that still matter. */
   restored(outcomes: ReadonlyMap<TopicId, Outcome>): void {
     for (const id of [...this.#waiting.keys()]) {
       const outcome = outcomes.get(id)
@@ -83,7 +82,7 @@ export class Requests {
     }
   }
 
-  /** The one that was asked will do nothing. */
+  /** The node that received the request will not append it. */
   refused(id: TopicId, isOverloaded: boolean, nowMs: number): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined || waiting.isOverdue) return
@@ -91,7 +90,9 @@ export class Requests {
     else waiting.askAgainMs = Math.min(waiting.askAgainMs, nowMs + this.#repeatMs / 8)
   }
 
-  /** There is a leader, or another one; or `to` has come, and may know one. */
+  /**
+   * Resends all pending requests. Called when there is a new leader, or when node `to` has connected and may know one.
+   */
   askAgain(nowMs: number, to: NodeId | null): void {
     for (const waiting of [...this.#waiting.values()]) {
       if (!waiting.isOverdue) this.#sendAgain(waiting, nowMs, to)

@@ -1,4 +1,4 @@
-/** The waits and bounds of a node in production. */
+/** The timeouts and limits of a node in production. */
 import { chainSettings } from '../chain/settings.ts'
 import { defaultControllerSettings } from '../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
@@ -6,10 +6,10 @@ import type { NodeSettings } from './ports.ts'
 
 const mib = 1 << 20
 const chain = chainSettings({
-  // How long a segment grows is for the topic's configs to say, and the broker sees to it.
+  // Effectively unlimited: the topic's configs set the segment size, and the broker enforces it.
   rollBytes: 2 ** 40,
   segmentBytesMax: 2 ** 40,
-  // Connections lose nothing while they last, and a busy disk takes its time.
+  // Long timeouts, because a live connection loses no messages and a busy disk can be slow.
   resendMs: 2_000,
   replicaTimeoutMs: 10_000,
 })

@@ -1,10 +1,11 @@
 /**
- * Complete copies of segments that the chain does not have yet: compaction writes them beside those that they are made of. When the
- * partition's record names one, it becomes a copy like any other, in the same step in which readers stop asking for the old ones. Until
- * then nobody counts on it, and it may be given up.
+ * Staged replicas: complete segments that compaction has written beside their source segments, and that the chain does
+ * not list yet. When the partition's record lists one, it becomes an ordinary replica, in the same step in which reads
+ * stop using the old segments. Until then nothing depends on it, and it may be discarded.
  *
- * A crash leaves the files. The next life finds them, and gives up those that its records do not name once these are of this boot (its
- * first lease): what the life before had asked for was granted by then, or is refused for ever.
+ * A crash leaves the files. The next incarnation finds them, and discards those that the metadata does not list once
+ * the metadata is current (at its first lease). By then, every proposal of the previous incarnation has been accepted
+ * or is permanently refused.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Partition, PartitionId, Segment } from '../chain/segment.ts'
@@ -28,19 +29,19 @@ export interface StagedParts {
 export class StagedCopies {
   readonly #parts: StagedParts
   readonly #staged = new Map<SegmentId, Staged>()
-  /** Of the life before this one. */
+  /** Staged replicas that the previous incarnation left. */
   readonly #former = new Map<SegmentId, Staged>()
 
   constructor(parts: StagedParts) {
     this.#parts = parts
   }
 
-  /** Its files are complete and durable. */
+  /** Stages a replica whose files are complete and durable. */
   add(staged: Staged): void {
     this.#staged.set(staged.id, staged)
   }
 
-  /** A start has found it. */
+  /** Stages a replica that was found at startup. */
   addFormer(staged: Staged): void {
     this.add(staged)
     this.#former.set(staged.id, staged)
@@ -50,7 +51,7 @@ export class StagedCopies {
     return this.#staged.has(id)
   }
 
-  /** A command that names them may be in the journal already. */
+  /** Backups include staged files, because the journal may already have a command that refers to them. */
   filesNow(): FileNow[] {
     return [...this.#staged.values()].flatMap(({ partition, ...segment }) => {
       const path = segmentPath(folderOfPartition(partition.topicId, partition.index), segment)
@@ -58,7 +59,7 @@ export class StagedCopies {
     })
   }
 
-  /** Those that the record names: they are no longer here. */
+  /** Removes and returns the staged segments that the partition's record now lists. */
   take(record: Partition | null): readonly Segment[] {
     if (this.#staged.size === 0 || record === null) return none
     const named = record.chain.filter(({ id }) => this.#staged.has(id))
@@ -66,19 +67,22 @@ export class StagedCopies {
     return named
   }
 
-  /** Removes the files, if it was not taken. */
+  /** Removes a staged replica's files, unless `take` has returned it. */
   async discard(staged: Staged): Promise<void> {
     if (!this.#staged.has(staged.id)) return
     this.#forget(staged.id)
     await removeStaged(this.#parts, staged)
   }
 
-  /** The records are those of this boot (`Chain.isCurrent`), and have had their pick. */
+  /**
+   * Discards what the previous incarnation left. Call it only when the metadata is current (`Chain.isCurrent`) and
+   * `take` has seen all records.
+   */
   async discardFormer(): Promise<void> {
     for (const [id, staged] of [...this.#former]) {
       this.#staged.delete(id)
       await removeStaged(this.#parts, staged)
-      // Where that failed it is done the next time.
+      // If the removal failed, the entry stays and the next call retries.
       this.#former.delete(id)
     }
   }
@@ -91,7 +95,10 @@ export class StagedCopies {
 
 const none: readonly Segment[] = []
 
-/** Also of one that was not finished. The folder goes with its last file where the topic is gone. */
+/**
+ * Removes the files of a staged replica, even an unfinished one. If the topic is deleted, the folder is removed with
+ * its last file.
+ */
 export async function removeStaged(parts: StagedParts, { partition, ...segment }: Staged): Promise<void> {
   const folder = folderOfPartition(partition.topicId, partition.index)
   const path = segmentPath(folder, segment)

@@ -1,6 +1,7 @@
 /**
- * The segments' side of a node's disk in production: what the chain's core writes goes to the partitions' logs, what it asks is
- * answered out of them. Recent batches are in memory; for older ones the answer is `later`, and the files are read meanwhile.
+ * The production store for a node's segment replicas. The chain core's writes go to the partitions' logs, and its
+ * queries are served from them. Recent batches are in memory. For older ones a query returns `later`, and the files are
+ * read meanwhile.
  */
 import { holdMemory } from '../base/buffer-pool.ts'
 import { isPassing, TidelogError } from '../base/errors.ts'
@@ -32,7 +33,10 @@ import { recordOfChain } from './copy-records.ts'
 import type { Node } from './node.ts'
 import { StagedCopies } from './staged-copies.ts'
 
-/** What a partition's log goes by; asked anew each time, as configs change. Of a topic that is not known here, the defaults. */
+/**
+ * The settings of a partition's log. They are fetched on each use, because configs change. An unknown topic gets the
+ * defaults.
+ */
 export interface CopySettings {
   readonly indexIntervalBytes: number
   readonly isRelaxed: boolean
@@ -40,7 +44,10 @@ export interface CopySettings {
   readonly fileDeleteDelayMs: number
 }
 
-/** Sees what the core writes to cache copies, within its step. The journal in the object store gets its batches so. */
+/**
+ * Observes the core's writes to cache copies, synchronously within its step. The journal in the object store gets its
+ * batches this way.
+ */
 export interface CacheWatcher {
   opened(partition: PartitionId, copy: SegmentCopy): void
   appended(copy: SegmentCopy, batch: Batch, bytes: Rope): void
@@ -49,18 +56,27 @@ export interface CacheWatcher {
 export interface StoredCopiesParts {
   readonly store: LogStore
   readonly settingsOf: (topicId: TopicId) => CopySettings
-  /** There once the store is asked anything. */
+  /** Available by the time the store is first used. */
   readonly node: () => Pick<Node, 'metadata' | 'partitions' | 'written' | 'writtenEarly' | 'loaded'>
   readonly fail: (error: unknown) => void
-  /** What requests may hold in memory until they are answered. Left out where nothing bounds that. */
+  /** The memory budget of requests that are waiting for their response. Absent if there is no limit. */
   readonly requestBytesMax?: number | undefined
-  /** What an archive knows of producers at the end of a segment that lies only there; waits for a store that is away. */
+  /**
+   * Reads the producer state at the end of a segment that exists only in the object store. Waits while the store is
+   * unreachable.
+   */
   readonly archivedProducers?: (partition: PartitionId, segment: SegmentId) => Promise<readonly ProducerState[]>
-  /** The producers at the end of a segment, from the partition's batches; null when nothing waits for them any more. */
+  /**
+   * Rebuilds the producer state at the end of a segment from the partition's batches. Resolves to null if it is no
+   * longer needed.
+   */
   readonly rebuildProducers?: (partition: PartitionId, segment: SegmentId) => Promise<readonly ProducerState[] | null>
 }
 
-/** A batch that this node gives its place: its bytes move into the log cache, and whoever sends them finds them there. */
+/**
+ * A produced batch to which this node assigns offsets. Its bytes move into the log cache, and replication sends them
+ * from there.
+ */
 export class NewPayload implements BatchPayload {
   readonly header: BatchHeader
   readonly mayWait: boolean
@@ -76,8 +92,9 @@ export class NewPayload implements BatchPayload {
   }
 
   /**
-   * Nobody waits for what becomes of it, and the memory that it came in is used for something else from now on: what the core has not
-   * written yet, as a segment is just ending, stays as it is until then. What is never written is left to the garbage collector.
+   * Holds on to the batch's memory when no request is waiting for the result, since the request's buffer is reused from
+   * now on. This protects a batch that the core has not written yet because a segment is rolling. A batch that is never
+   * written is left to the garbage collector.
    */
   keep(): void {
     if (!this.#isStored) this.#giveBack = holdMemory(this.bytes.chunks)
@@ -101,18 +118,26 @@ interface Leaving {
   readonly log: PartitionLog
 }
 
-/** What was read from a file for the core, and is kept until it asks again. */
+/** A result that was read from a file for the core, and is kept until the core repeats its query. */
 type Fetched =
   | { readonly kind: 'batches'; readonly from: Offset; readonly batches: readonly Batch[] }
   | { readonly kind: 'summary'; readonly end: Offset; readonly facts: SegmentFacts | null }
   | { readonly kind: 'producers'; readonly producers: readonly ProducerState[] | null }
 
-/** Answers that wait for their question; beyond it the oldest is read again when it is asked for. */
+/**
+ * The most results that wait for a repeated query. Beyond that the oldest is dropped, and is read again when needed.
+ */
 const fetchedMax = 64
 const removeRetryMs = 1000
-/** Of the log cache: what this node writes, and as much of each other one, leaves room for partitions that wait for nobody. */
+/**
+ * The share of the log cache for this node's uncommitted batches, and the same again for those of each other writer.
+ * That leaves space for partitions that are not waiting for other nodes.
+ */
 const stuckCacheShare = 1 / 4
-/** Twice that is on its way to other nodes, and as much again waits for it: the last quarter is for requests that need no other node. */
+/**
+ * The share of the request budget for uncommitted batches. Up to twice this share is in flight to other nodes, and one
+ * more share is queued behind it. The last quarter is for requests that need no other node.
+ */
 const stuckRequestShare = 1 / 4
 
 export class StoredCopies implements SegmentStore {
@@ -122,15 +147,15 @@ export class StoredCopies implements SegmentStore {
   readonly #parts: StoredCopiesParts
   readonly #logs = new Map<PartitionKey, PartitionLog>()
   readonly #copies = new Map<SegmentId, Stored>()
-  /** Copies that were given up and have files yet. */
+  /** Dropped replicas whose files still exist. */
   readonly #leaving = new Map<SegmentId, Leaving>()
-  /** Of copies that were given up; their files go a while later. */
+  /** The timers for the delayed deletion of dropped replicas' files. */
   readonly #removals = new Map<Timer, () => Promise<void>>()
   /** Written by compaction, and not in the chain yet. */
   readonly staged: StagedCopies
   #isClosed = false
   readonly #fetching = new Set<string>()
-  /** The core is being told of an answer, and takes up the messages that waited for one. */
+  /** True while the core is being notified of a loaded result, and is handling the messages that waited for one. */
   #isDelivering = false
   readonly #fetched = new NewestMap<string, Fetched>(fetchedMax)
 
@@ -147,7 +172,7 @@ export class StoredCopies implements SegmentStore {
 
   // ── partitions
 
-  /** The log of a partition; made when the first copy comes. */
+  /** Returns a partition's log, and creates it on first use. */
   logOf(partition: PartitionId): PartitionLog {
     const key = partitionKey(partition)
     let log = this.#logs.get(key)
@@ -155,12 +180,14 @@ export class StoredCopies implements SegmentStore {
       log = PartitionLog.empty(this.#optionsOf(partition))
       this.#logs.set(key, log)
     }
-    // A start does not know yet whose the copies are that it finds.
+    // Set on each call, because at startup the topics of the recovered replicas are not known yet.
     log.hasCommits = this.#parts.settingsOf(partition.topicId).hasCommits
     return log
   }
 
-  /** The topic is deleted: the log goes, or will go with its last copy. */
+  /**
+   * Called when the topic is deleted. Removes the log now if it is empty; otherwise that happens with its last replica.
+   */
   forget(partition: PartitionId): void {
     const key = partitionKey(partition)
     const log = this.#logs.get(key)
@@ -169,7 +196,7 @@ export class StoredCopies implements SegmentStore {
     log.store.unregister(log)
   }
 
-  /** Takes over what a start found of a partition. */
+  /** Recovers a partition's log from what was found at startup. */
   async recover(
     partition: PartitionId,
     records: readonly CopyRecord[],
@@ -180,14 +207,14 @@ export class StoredCopies implements SegmentStore {
     for (const copy of log.copies) this.#copies.set(copy.id, { log, copy })
   }
 
-  /** What was staged and is in the record now is a copy like others from here on. */
+  /** Turns the staged segments that the record now lists into ordinary replicas. */
   adopt(partition: PartitionId, record: Partition | null): RestoredSegment[] {
     return this.staged
       .take(record)
       .map(segment => this.#restored(this.logOf(partition), this.load(partition, segment), true))
   }
 
-  /** Takes up the complete files of a sealed segment that compaction or a repair has written. */
+  /** Opens the complete files of a sealed segment that compaction or a repair has written. */
   load(partition: PartitionId, segment: Segment): SegmentCopy {
     const log = this.logOf(partition)
     const { descriptors } = log.store
@@ -220,7 +247,10 @@ export class StoredCopies implements SegmentStore {
     }
   }
 
-  /** For the core's start. `isClean`: the life before this one stored all that it ever acknowledged. */
+  /**
+   * The replicas with which the core starts. `isClean` is true if the previous incarnation persisted everything that it
+   * ever acknowledged.
+   */
   restored(isClean: boolean): RestoredSegment[] {
     return Array.from(this.#copies.values(), ({ log, copy }) => this.#restored(log, copy, isClean))
   }
@@ -235,7 +265,7 @@ export class StoredCopies implements SegmentStore {
       fenceEpoch: facts.fenceEpoch,
       end: nextOffset,
       sealedEnd: facts.sealedEnd,
-      // Nothing else goes there for good.
+      // Only committed batches are flushed, so the flushed end is committed.
       commit: copy.progress.flushedEnd,
       standing: copy.holes.length > 0 || copy.progress.suspect ? 'damaged' : 'clean',
       isUnsynced: !isClean && facts.sealedEnd === null,
@@ -324,10 +354,10 @@ export class StoredCopies implements SegmentStore {
     })
   }
 
-  /** Of a topic that is deleted the last copy takes the folder with it. */
+  /** Removes a dropped replica's files. The last replica of a deleted topic's partition also removes the folder. */
   async #remove(id: SegmentId, leaving: Leaving, removeFiles: () => Promise<void>): Promise<void> {
     await removeFiles()
-    // Else it had come back meanwhile, and was given up again.
+    // The segment may have been reopened and dropped again meanwhile.
     if (this.#leaving.get(id) !== leaving) return
     const { log } = leaving
     const isDeleted = this.#parts.node().metadata.topics.get(log.topicId)?.isDeleting !== false
@@ -336,7 +366,10 @@ export class StoredCopies implements SegmentStore {
     if (isDeleted) this.forget(log)
   }
 
-  /** Nobody reads any more, so the files of copies that were given up go now. What cannot go does so after the next start. */
+  /**
+   * Deletes the files of dropped replicas now, because there are no more readers. Files that cannot be deleted are
+   * removed after the next start.
+   */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const [timer, remove] of this.#removals) {
@@ -346,7 +379,7 @@ export class StoredCopies implements SegmentStore {
     this.#removals.clear()
   }
 
-  /** Whether files are left of a copy that was given up. */
+  /** Whether a dropped replica still has files. */
   hasFiles(id: SegmentId): boolean {
     return this.#leaving.has(id)
   }
@@ -396,12 +429,15 @@ export class StoredCopies implements SegmentStore {
     return stored === undefined || stored.log.store.straight.mayEnd(stored.copy, end)
   }
 
-  /** How much groups may commit beyond that is their leader's matter. */
+  /** Offset commits are always accepted here, because their partition leader limits them. */
   hasRoom(partition: PartitionId, bytes: number): boolean {
     return this.#logs.get(partitionKey(partition))?.hasCommits === true || this.#parts.store.hasMemory(bytes)
   }
 
-  /** The journal writes it again for as long as it is stuck: with a header for each batch, which may be as long as that. */
+  /**
+   * The limit on uncommitted bytes. The journal keeps forwarding them while they are stuck, and each batch needs an
+   * entry header that may be as long as the batch, hence only half of the forwarding budget.
+   */
   get stuckBytesMax(): number {
     const { store, requestBytesMax = Number.POSITIVE_INFINITY } = this.#parts
     const { cacheBytes, journal } = store.settings
@@ -455,7 +491,7 @@ export class StoredCopies implements SegmentStore {
     return this.#fetch(id, key, async () => ({ kind: 'producers', producers: await load() }))
   }
 
-  /** An answer is there for one question: the next one may come much later. */
+  /** A loaded result is handed out only once, because the next query for it may come much later. */
   #take(key: string): Fetched | undefined {
     const fetched = this.#fetched.get(key)
     this.#fetched.delete(key)
@@ -465,8 +501,8 @@ export class StoredCopies implements SegmentStore {
   #fetch(id: SegmentId, key: string, task: () => Promise<Fetched>): Later {
     if (this.#fetching.has(key)) return later
     this.#fetching.add(key)
-    // Two messages that wait for a file may take an answer from each other again and again. Where that answer comes from memory, they
-    // would never leave the event loop, and the file would never be read.
+    // Yield to the event loop first. Two messages that wait for a file may keep taking a result from each other. If
+    // that result comes from memory, they would starve the event loop, and the file would never be read.
     const fetching = this.#isDelivering ? sleep(this.#parts.store.io.clock, 0).then(task) : task()
     fetching.then(
       fetched => {
@@ -477,7 +513,7 @@ export class StoredCopies implements SegmentStore {
         this.#isDelivering = false
       },
       error => {
-        // Whoever asked asks again in time; a file that went meanwhile, or that is damaged, has no answer.
+        // The core retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
         if (!isPassing(error) && this.#copies.has(id))
           this.#parts.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
@@ -494,8 +530,8 @@ function localLogOf(log: PartitionLog): LocalLog {
 }
 
 /**
- * The core may give up these batches where they are, and write or send them elsewhere, in one step: until that is over their memory is
- * not used for anything else.
+ * Returns cached batches. Within one step, the core may truncate them here and write or send them to another segment or
+ * node, so their memory is held until the step is over.
  */
 function fromMemory(copy: SegmentCopy, from: Offset, bytesMax: number): Batch[] {
   const found: Batch[] = []
@@ -518,7 +554,7 @@ function chainBatch({ leaderEpoch }: SegmentCopy, { header, base, cached }: Cach
 
 async function fromFile({ log, copy }: Stored, from: Offset, bytesMax: number): Promise<Batch[]> {
   const read = await log.readCopy(copy, { from, bytesMax, minOne: true }, copy.nextOffset)
-  // Copied, as nobody knows when the core and the sockets are done with it.
+  // Copy the bytes, because it is unknown when the core and the sockets will be done with them.
   const bytes = Buffer.from(flattenRope(read.records))
   read.release?.()
   const found: Batch[] = []

@@ -1,8 +1,8 @@
 /**
- * How much of the metadata the object store has. A command is *stored* when every restore from now on will include it. Positions are values
- * of `Metadata.applied`.
+ * Tracks how much of the metadata the object store has. A command is *stored* when every restore from now on will
+ * include it. Positions are values of `Metadata.applied`.
  *
- *     any node: when(applied) ── askStored ──► leader: copier puts the commands, checks for a later era ── stored ──► all nodes
+ *     any node: when(applied) ── askStored ──► leader: copier uploads the commands, checks for a later era ── stored ──► all nodes
  *
  * This class only keeps count. The leader's copier (`engine/tiering/metadata-log.ts`) talks to the store.
  */
@@ -22,15 +22,15 @@ export interface StoredMark {
   readonly nextProducerId: number
 }
 
-/** What copies the metadata to the store while this node leads. */
+/** Uploads the metadata to the store while this node is the Raft leader. */
 export interface MetadataCopier {
-  /** A command was applied for the first time, and made `Metadata.applied` what it is now. */
+  /** Called when a command was applied for the first time and has advanced `Metadata.applied` to its current value. */
   onCommand(encoded: Buffer): void
-  /** `wanted` has risen, or the leader has changed. */
+  /** Called when `wanted` has risen or the leader has changed. */
   wake(): void
 }
 
-/** The cluster has decided, but would forget the decision if it lost all disks now. */
+/** The command is committed but not yet stored: the cluster would lose it if it lost all disks now. */
 export class NotYetStored extends TidelogError {
   readonly outcome: Outcome
 
@@ -79,7 +79,7 @@ export class StoredMetadata {
     this.#node = node
   }
 
-  /** As far as this node knows; 0 after a start. Never above what it has applied. */
+  /** The stored position as far as this node knows; 0 after a start. Never above this node's applied position. */
   get through(): number {
     return this.#mark.applied
   }
@@ -93,12 +93,17 @@ export class StoredMetadata {
     return applied <= this.through
   }
 
-  /** Calls `onStored` once, at once if it can. The wait has no time limit; the result cancels it. */
+  /**
+   * Calls `onStored` once when `applied` is stored, synchronously if it already is. There is no timeout. Returns a
+   * function that cancels the wait.
+   */
   when(applied: number, onStored: () => void): () => void {
     return this.#add({ applied, onStored })
   }
 
-  /** Rejects with `NotYetStored` or `CLOSED`. `outcome`: of the command that is waited for. */
+  /**
+   * Waits until `applied` is stored. Rejects with `NotYetStored` or `CLOSED`. `outcome` is that of the awaited command.
+   */
   wait(applied: number, timeoutMs: number, outcome: Outcome = done()): Promise<void> {
     if (this.has(applied)) return Promise.resolve()
     if (this.#isClosed) return Promise.reject(requestError('CLOSED'))
@@ -116,15 +121,18 @@ export class StoredMetadata {
     })
   }
 
-  /** Whether a client may learn of this outcome only when it is stored. A refusal counts too: `EXISTS` is a promise. */
+  /**
+   * Whether the command must be stored before a client may learn its outcome. That includes refusals, because a client
+   * relies on `EXISTS` too.
+   */
   mustPrecede(command: Command, outcome: Outcome): boolean {
-    // A restart from the store would wait for a founder whose removal it does not find.
+    // If the removal of a founder were not stored, a restart from the store would wait for that node.
     if (command.do === 'setNodeState') return command.state === 'removed' && this.#node.metadata.isStateless
     if (command.do !== 'allocateProducerIds') return clientChanges.has(command.do)
     return outcome.ok && outcome.value + command.count > this.#mark.nextProducerId + unstoredProducerIdsMax
   }
 
-  /** The leader's copier has put this state, and found no later era afterwards. */
+  /** Called when the leader's copier has uploaded this state and found no later era afterwards. */
   advance(mark: StoredMark): void {
     if (this.#isClosed || mark.applied <= this.through) return
     this.#note(mark)
@@ -133,7 +141,8 @@ export class StoredMetadata {
 
   receive(from: NodeId, message: Extract<PeerMessage, { readonly type: 'askStored' | 'stored' }>): void {
     const { metadata, isLeader } = this.#node
-    // A node that is behind asks again for the rest. So it never takes a command of another history for stored.
+    // Cap at the applied position; a node that is behind asks again for the rest. So it never mistakes a command of
+    // another history for stored.
     const applied = Math.min(message.applied, metadata.applied)
     if (message.type === 'stored') {
       if (message.era === metadata.era && applied > this.through) this.#note({ ...message, applied })
@@ -146,7 +155,7 @@ export class StoredMetadata {
     this.#ask()
   }
 
-  /** A snapshot has replaced the state. An older one comes from a cluster that went back to backups. */
+  /** Called when a snapshot has replaced the state. An older state means that the cluster was restored from backups. */
   restored(): void {
     if (this.#node.metadata.applied >= this.through) return
     this.#mark = { applied: 0, nextProducerId: Number.NEGATIVE_INFINITY }

@@ -1,12 +1,12 @@
 /**
- * The timer of a node. It ticks often while something may need attention. Otherwise a member of a cluster rests for as long as Raft's heartbeats are apart,
- * and a standalone node sleeps.
+ * A node's timer. It ticks often while something may need attention (`busy`). Otherwise a cluster node ticks once per
+ * Raft heartbeat interval (`resting`), and a standalone broker ticks rarely (`asleep`).
  */
 import type { Clock, Timer } from '../io/clock.ts'
 import type { NodeSettings } from './ports.ts'
 
 const sleepMs = 500
-/** So long after something happened it still ticks often. */
+/** The node keeps ticking often for this long after an event. */
 const settledMs = 1000
 
 export type Pace = 'busy' | 'resting' | 'asleep'
@@ -17,9 +17,12 @@ type TickerSettings = Pick<NodeSettings, 'tickMs' | 'raftTickMs'> & {
 
 export interface TickerPorts {
   tick(nowMs: number, raftTicks: number): void
-  /** The slowest that will do now. */
+  /** The slowest pace that is sufficient now. */
   pace(): Pace
-  /** The journal commits at intervals: appends carry the commit offsets that a tick would send. Left out for no. */
+  /**
+   * Whether the journal commits at intervals. Appends then carry the commit offsets that a tick would send. Defaults to
+   * false.
+   */
   isPaced?(): boolean
 }
 
@@ -28,7 +31,7 @@ export class Ticker {
   readonly #settings: TickerSettings
   readonly #ports: TickerPorts
   #timer: Timer | null = null
-  /** Of the timer that is set. */
+  /** The pace of the current timer. */
   #pace: Pace = 'busy'
   #stirredMs = 0
   #raftTickedMs = Number.NEGATIVE_INFINITY
@@ -48,13 +51,13 @@ export class Ticker {
     this.#set(this.#clock.monotonicMs() - this.#stirredMs > settledMs ? this.#ports.pace() : 'busy')
   }
 
-  /** Something has begun that may need attention for a while. */
+  /** Switches to frequent ticks for a while, because some work has begun that may need attention. */
   stir(): void {
     this.#stirredMs = this.#clock.monotonicMs()
     this.hurry()
   }
 
-  /** The next tick comes soon. */
+  /** Brings the next tick forward. */
   hurry(): void {
     // During a tick no timer is set, and the pace is chosen after it.
     if (this.#pace === 'busy' || this.#timer === null) return
@@ -88,7 +91,8 @@ export class Ticker {
   #tick(): void {
     const { raftTickMs, raft } = this.#settings
     const nowMs = this.#clock.monotonicMs()
-    // A timer may fire a little early. And a node that stalled must not take that time for the leader's silence.
+    // When resting, count a full interval, because the timer may fire slightly early. Never count more, because a node
+    // that stalled must not mistake that time for the leader's silence.
     const passed = this.isResting ? raft.heartbeatTicks : Math.floor((nowMs - this.#raftTickedMs) / raftTickMs)
     const raftTicks = Math.min(passed, raft.heartbeatTicks)
     if (raftTicks !== 0) this.#raftTickedMs = nowMs

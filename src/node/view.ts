@@ -1,4 +1,4 @@
-/** What the parts of a node know of the whole. */
+/** The view that a node's components have of the whole node. */
 import type { LogIndex, NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Metadata } from '../cluster/metadata.ts'
@@ -9,23 +9,23 @@ export interface NodeView {
   readonly ports: NodePorts
   readonly settings: NodeSettings
   readonly peer: Peer
-  /** As far as it is applied here. Ask for it anew each time: a snapshot from the leader brings another object. */
+  /** The metadata as applied on this node. Do not cache it, because a snapshot from the leader replaces the object. */
   readonly metadata: Metadata
   /** The last entry of the metadata's log that is applied here. */
   readonly applied: LogIndex
   readonly isLeader: boolean
-  /** Null while this node knows none. */
+  /** Null while this node knows of no leader. */
   readonly leader: NodeId | null
   readonly isRegistered: boolean
-  /** The only member of Raft, and the only node that ever registered. */
+  /** True if this node is the only member of Raft, and the only node that ever registered. */
   readonly isAlone: boolean
-  /** Every other node that there may be. */
+  /** Every other node that may exist. */
   readonly others: readonly NodeId[]
-  /** Ahead of everything that carries records. */
+  /** Sends on the control connection, so that the message does not queue behind record batches. */
   tell(to: NodeId, message: PeerMessage): void
 }
 
-/** A number in [0, `below`). */
+/** A random integer in [0, `below`). */
 export function draw({ ports }: Pick<NodeView, 'ports'>, below: number): number {
   return ports.random.bytes(4).readUInt32BE(0) % below
 }

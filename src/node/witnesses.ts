@@ -1,8 +1,10 @@
 /**
- * Notices a disk that has lost writes without a trace, as by a rollback to a snapshot. Raft and the chain rely on a disk never doing that.
+ * Detects a disk that has silently lost writes, as after a rollback to a snapshot. Raft and the segment chain rely on
+ * disks never doing that.
  *
- * Each node tells a few others how far its journal is durable. They keep that in memory, and tell it back as the first message of every
- * new connection. So a node learns of its loss before it hears a request for a vote or a fence from a node that knows.
+ * Each node reports to a few others how far its journal is durable. They keep that in memory, and send it back as the
+ * first message of every new connection. So a node learns of its loss before it gets a vote request or a fence from a
+ * node that knows of it.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
@@ -12,15 +14,15 @@ import type { NodeView } from './view.ts'
 
 type Synced = Extract<PeerMessage, { readonly type: 'synced' }>
 
-/** A rollback by less than this may go unnoticed here. */
+/** The reporting interval. A rollback by less than this may go undetected here. */
 const tellMs = 250
 const witnessesMax = 5
 
 export class Witnesses {
   readonly #node: NodeView
-  /** Writes of this process must not make up for those that an earlier one has lost. */
+  /** The durable group at startup. Writes of this process must not hide the loss of an earlier process's writes. */
   readonly #groupAtStart: number
-  /** The last word of each other node. */
+  /** The last report of each other node. */
   readonly #heard = new Map<NodeId, Synced>()
   #toldGroup = -1
   #toldMs = Number.NEGATIVE_INFINITY
@@ -45,7 +47,7 @@ export class Witnesses {
   gainPeer({ nodeId, diskId }: Peer): void {
     const heard = this.#heard.get(nodeId)
     if (heard?.diskId === diskId) this.#node.tell(nodeId, heard)
-    // It may have restarted, and know nothing of this node.
+    // Report again, because the peer may have restarted and forgotten this node's last report.
     this.#toldGroup = -1
   }
 
@@ -54,7 +56,7 @@ export class Witnesses {
     const { diskId, incarnation } = this.#node.peer
     if (message.diskId === from.diskId) this.#heard.set(from.nodeId, message)
     if (message.diskId !== diskId) return true
-    // A virtual machine that is rolled back with its memory goes on as the same incarnation.
+    // A virtual machine that is rolled back with its memory continues as the same incarnation.
     return message.group <= (message.incarnation === incarnation ? this.#group : this.#groupAtStart)
   }
 

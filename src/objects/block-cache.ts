@@ -1,15 +1,15 @@
 /**
- * Blocks of archived objects in memory; who was not looked at for longest goes first.
+ * An LRU cache of blocks of tiered storage objects.
  *
- * Bound: `bytesMax` for what lies here, for what is being sent to clients and for what is on its way from the store. What somebody
- * holds cannot go, so that slow clients take from the room of all others. Reading ahead gives way then; a block that a reader waits for
- * comes in even so, as it would from a segment file.
+ * `bytesMax` covers cached blocks, blocks being sent to clients, and blocks being fetched from the store. A block in
+ * use cannot be evicted, so slow clients reduce the space for all others. Read-ahead is then cut back. A block that a
+ * reader is waiting for is admitted regardless, as a read from a segment file would be.
  */
 import { BufferPool, type PooledBuffer } from '../base/buffer-pool.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Rope } from '../base/rope.ts'
 
-/** Stays as it is until it is released, which is done once. */
+/** A block in use. Its bytes stay valid until `release`, which must be called exactly once. */
 export interface HeldBlock {
   readonly bytes: Buffer
   readonly release: () => void
@@ -17,11 +17,13 @@ export interface HeldBlock {
 
 export interface NewBlock {
   readonly bytes: Rope
-  /** Where the bytes, and nothing else, lie in pooled memory from its beginning on: it becomes the cache's. */
+  /**
+   * The pooled buffer that holds exactly these bytes from its start, if there is one. The cache takes ownership of it.
+   */
   readonly memory?: PooledBuffer | undefined
-  /** Asked of the bytes as they lie here. */
+  /** Verifies the bytes once they are in the cache's memory. */
   readonly isSound: (bytes: Buffer) => boolean
-  /** Called when it goes and nobody had looked at it. */
+  /** Called if the block is evicted without ever having been read. */
   readonly onUnread: () => void
 }
 
@@ -33,30 +35,30 @@ interface Block {
   isRead: boolean
 }
 
-/** Of memory that waits to be used again. */
+/** The limit on idle buffers that are kept for reuse. */
 const idleBytesMax = 4 << 20
 
 export class BlockCache {
   readonly bytesMax: number
   readonly #pool: BufferPool
-  /** The longest unused first. */
+  /** Least recently used first. */
   readonly #blocks = new Map<string, Block>()
   #blockBytes = 0
   #heldBytes = 0
   #comingBytes = 0
 
-  /** `wipes`: overwrites what went, so that a test sees who still looks at it. */
+  /** `wipes` overwrites evicted blocks, so that tests detect a use after release. */
   constructor(bytesMax: number, wipes = false) {
     this.bytesMax = bytesMax
     this.#pool = new BufferPool(Math.min(idleBytesMax, bytesMax / 16), wipes)
   }
 
-  /** All that counts. */
+  /** All bytes that count toward `bytesMax`. */
   get bytes(): number {
     return this.#blockBytes + this.#comingBytes
   }
 
-  /** What can be had for reading ahead. */
+  /** The bytes available for read-ahead. */
   get spareBytes(): number {
     return Math.max(this.bytesMax - this.#heldBytes - this.#comingBytes, 0)
   }
@@ -81,7 +83,10 @@ export class BlockCache {
     return { bytes: block.buffer.bytes.subarray(0, block.length), release }
   }
 
-  /** Room for what is asked of the store; what it returns gives that room back, and is called once. */
+  /**
+   * Reserves space for bytes requested from the store. Returns a function that releases the reservation and must be
+   * called once.
+   */
   expect(bytes: number): () => void {
     this.#comingBytes += bytes
     this.#makeRoom()
@@ -90,7 +95,10 @@ export class BlockCache {
     }
   }
 
-  /** Each has memory of its own, so that it never keeps alive what came with it. Returns whether it was sound; else it is not kept. */
+  /**
+   * Verifies and caches a block. Returns false, and keeps nothing, if it is corrupt. Each block gets its own buffer, so
+   * that it never keeps the rest of its response alive.
+   */
   add(name: string, { bytes, memory, isSound, onUnread }: NewBlock): boolean {
     invariant(!this.#blocks.has(name), 'a block comes once')
     const buffer = memory ?? this.#copy(bytes)

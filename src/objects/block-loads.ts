@@ -1,8 +1,9 @@
 /**
- * Brings blocks from the store into the cache: one get for each run of neighbours, however many wait for them. A block that does not
- * match what the directory says of it is asked for once more by itself; then it is damaged, which is believed for a while.
+ * Loads blocks from the store into the cache, with one GET for each range of adjacent blocks, however many readers wait
+ * for them. A block that does not match its directory entry is fetched once more alone. If it still does not match, it
+ * counts as corrupt for a while.
  *
- * A get that was begun goes on when nobody waits any more, and what it brings is found by the next who asks.
+ * A GET continues even when no reader is waiting any more, and the next reader finds its result in the cache.
  */
 import { TidelogError } from '../base/errors.ts'
 import { type Rope, sliceRope } from '../base/rope.ts'
@@ -14,7 +15,10 @@ import { RecentFindings } from './recent-findings.ts'
 import { ShortTurns } from './short-turns.ts'
 import type { StoreGets } from './store-gets.ts'
 
-/** Why there is no block: not yet, the object is gone, it is not what was stored, or it cannot be had. */
+/**
+ * Why a block is unavailable. `late`: it has not arrived yet. `missing`: the object is gone. `damaged`: it is corrupt.
+ * `unreadable`: it cannot be fetched or decoded.
+ */
 export type NoBlock = 'late' | 'missing' | 'damaged' | 'unreadable'
 
 interface Load {
@@ -23,7 +27,7 @@ interface Load {
   askedMs: number
 }
 
-/** How long what does not come is taken for slow. */
+/** For this long, a block that has not arrived counts as `late`; afterwards as `unreadable`. */
 export const slowMsMax = 60_000
 
 export class BlockLoads {
@@ -33,14 +37,17 @@ export class BlockLoads {
   readonly #onDamage: (part: ArchivedPart, block: PlacedBlock) => void
   readonly #underWay = new Map<string, Load>()
   readonly #damaged: RecentFindings<'damaged'>
-  /** For the checks of what comes: producers are not to notice that somebody reads old records. */
+  /**
+   * Spreads the verification of fetched blocks over event loop iterations, so that reads of old records do not delay
+   * producers.
+   */
   readonly #turns: ShortTurns
 
   constructor(parts: {
     readonly cache: BlockCache
     readonly gets: StoreGets
     readonly clock: Clock
-    /** Told once of each finding. */
+    /** Called once for each corrupt block found. */
     readonly onDamage: (part: ArchivedPart, block: PlacedBlock) => void
   }) {
     this.#cache = parts.cache
@@ -51,13 +58,16 @@ export class BlockLoads {
     this.#turns = new ShortTurns(parts.clock)
   }
 
-  /** Here, on its way, or known not to come. */
+  /** Whether the block is cached, being fetched, or known to be corrupt. */
   isSettled(part: ArchivedPart, block: PlacedBlock): boolean {
     const name = blockName(part, block)
     return this.#cache.has(name) || this.#underWay.has(name) || this.#damaged.get(name) !== undefined
   }
 
-  /** Begins one get for neighbours, none of which is settled. `onUnread`: one of them went before anybody had looked at it. */
+  /**
+   * Starts one GET for adjacent blocks, for none of which `isSettled` is true. `onUnread` is called when one of them is
+   * evicted without having been read.
+   */
   begin(part: ArchivedPart, run: readonly PlacedBlock[], onUnread: () => void): void {
     const askedMs = this.#clock.monotonicMs()
     const loads = run.map(block => {
@@ -68,7 +78,7 @@ export class BlockLoads {
     void this.#load(part, run, loads, onUnread)
   }
 
-  /** A block that is here, or was begun; waits so long for it. */
+  /** Returns a block that is cached or being fetched. Waits up to `waitMs` for it. */
   take(part: ArchivedPart, block: PlacedBlock, waitMs: number): HeldBlock | NoBlock | Promise<HeldBlock | NoBlock> {
     const name = blockName(part, block)
     const held = this.#cache.hold(name)
@@ -162,7 +172,7 @@ export class BlockLoads {
   }
 }
 
-/** What a store did not send is damage like any other. */
+/** A short response yields a short piece, which then fails verification like any other corruption. */
 function pieceOf(bytes: Rope, from: number, to: number): Rope {
   return sliceRope(bytes, Math.min(from, bytes.length), Math.min(to, bytes.length))
 }

@@ -1,4 +1,4 @@
-/** What tells the clusters of one store apart. */
+/** Describes the clusters that share one object store, so that they can be distinguished. */
 import { TidelogError } from '../base/errors.ts'
 import { type TopicId, topicIdText } from '../base/ids.ts'
 import { decodeMetadata } from '../cluster/snapshot.ts'
@@ -21,7 +21,7 @@ export async function kindOf(store: Reader, clusterId: ClusterId): Promise<Clust
   return { clusterId, snapshot: newest && { key: newest.key.key, isStateless: newest.state.isStateless } }
 }
 
-/** Null if the cluster has no valid one. */
+/** Returns the cluster's newest valid metadata snapshot, or null if it has none. */
 export async function newestSnapshot(store: Reader, clusterId: ClusterId) {
   for (const key of (await listMetadata(store, clusterId)).copies.toReversed()) {
     try {
@@ -34,7 +34,7 @@ export async function newestSnapshot(store: Reader, clusterId: ClusterId) {
   return null
 }
 
-/** The refusal of a start that has to choose among these. */
+/** The error for a start that finds several clusters in the store and cannot choose among them. */
 export async function severalClusters(store: Reader, kinds: readonly ClusterKind[]): Promise<TidelogError> {
   const described = await Promise.all(kinds.map(kind => kindText(store, kind)))
   const example = kinds.find(({ snapshot }) => snapshot !== null) ?? (kinds[0] as ClusterKind)

@@ -1,4 +1,4 @@
-/** Reads what the coordinators of transactions have in the store. */
+/** Reads the logs of the transaction coordinators from the object store, to learn the outcomes of transactions. */
 import { crc32c } from '../base/crc32c.ts'
 import { flattenRope } from '../base/rope.ts'
 import { sideBySide } from '../base/side-by-side.ts'
@@ -8,7 +8,7 @@ import { type ClusterId, partitionObjectKey } from './keys.ts'
 import type { Kept } from './restore.ts'
 import { isLost, type RestoreIo } from './restore-io.ts'
 
-/** Of each an object is in memory, of up to `tidelog.store.object.bytes`. */
+/** Each log being read holds one object in memory, of up to `tidelog.store.object.bytes`. */
 const logsReadAtOnce = 2
 
 const nobodyKnows: TransactionOutcomes = { note: () => {}, isCommitted: () => false }
@@ -25,7 +25,7 @@ export async function readOutcomes(
       if (length === 0) continue
       const key = partitionObjectKey({ clusterId, partition, base, object })
       const bytes = await orNull(store.get(key, { from: position, length }))
-      // What is damaged is told of when its coordinator reads it.
+      // A corrupt object is skipped here. It is reported when its coordinator reads it.
       const batches = bytes === null ? null : flattenRope(bytes.bytes)
       if (batches !== null && crc32c(batches) === crc) outcomes.note(partition.index, batches)
     }
@@ -33,7 +33,7 @@ export async function readOutcomes(
   return outcomes
 }
 
-/** Null where that is damaged or gone. */
+/** Resolves to null if the object is corrupt or missing. */
 export async function orNull<T>(asked: Promise<T>): Promise<T | null> {
   try {
     return await asked

@@ -1,4 +1,7 @@
-/** What objects say of themselves, the least recently used first to go: one get each, of the object's end, however many wait for it. */
+/**
+ * An LRU cache of object directories. Each is loaded with one GET of the object's tail, however many readers wait for
+ * it.
+ */
 
 import { TidelogError } from '../base/errors.ts'
 import type { ArchivedRange, PartitionId } from '../chain/segment.ts'
@@ -13,7 +16,7 @@ import { type ArchivedPart, archivedPart } from './object-part.ts'
 import { RecentFindings } from './recent-findings.ts'
 import type { StoreGets } from './store-gets.ts'
 
-/** By where they begin. */
+/** An object's parts, keyed by partition and base offset. */
 type Directory = ReadonlyMap<string, ArchivedPart>
 
 export interface RangeInStore {
@@ -28,7 +31,7 @@ interface Load {
   askedMs: number
 }
 
-/** About what one takes in memory. */
+/** Approximate memory cost of a part, a block and a transaction. */
 const partBytes = 400
 const blockBytes = 100
 const transactionBytes = 60
@@ -47,7 +50,7 @@ export class DirectoryCache {
     readonly bytesMax: number
     readonly gets: StoreGets
     readonly clock: Clock
-    /** Told once of each finding. */
+    /** Called once for each directory that is found corrupt or unreadable. */
     readonly onUnusable: (wanted: RangeInStore, sentence: string) => void
   }) {
     this.#bytesMax = parts.bytesMax
@@ -61,7 +64,7 @@ export class DirectoryCache {
     return this.#bytes
   }
 
-  /** The part at hand; or waits so long for it. */
+  /** Returns the part if its directory is cached. Otherwise loads the directory and waits up to `waitMs` for it. */
   find(wanted: RangeInStore, waitMs: number): ArchivedPart | NoBlock | Promise<ArchivedPart | NoBlock> {
     const key = nameOf(wanted)
     const kept = this.#kept.get(key)
@@ -77,7 +80,7 @@ export class DirectoryCache {
     return this.#within(waitMs, load, wanted)
   }
 
-  /** What an uploader has read back needs no get. */
+  /** Caches a directory. The uploader calls this after its read-back, which saves a GET. */
   note(key: string, parts: readonly ObjectPart[]): void {
     const directory: Map<string, ArchivedPart> = new Map()
     let bytes = 0
@@ -144,13 +147,13 @@ export class DirectoryCache {
   }
 }
 
-/** What a directory is kept by. In a shared object each part has its own. */
+/** The cache key of a directory. In a shared object, each part has its own directory. */
 export const directoryName = (key: string, position: number | undefined): string =>
   parseJournalKey(key) === null ? key : `${key}@${position}`
 
 const nameOf = ({ key, range }: RangeInStore) => (isShared(range) ? directoryName(key, range.position) : key)
 
-/** A range that its own object does not know of is damage, too. */
+/** A range that is missing from its own object's directory counts as corruption too. */
 function partOf(directory: Directory, { partition, range }: RangeInStore): ArchivedPart | NoBlock {
   const part = directory.get(`${partition.topicId}-${partition.index}@${range.base}`)
   return part === undefined || part.end !== range.end ? 'damaged' : part

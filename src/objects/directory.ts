@@ -1,4 +1,7 @@
-/** What an object in the store has: its directory, by one request for its end, or two where it knows of very many producers. */
+/**
+ * Loads an object's directory with one request for the object's tail, or two if the directory lists very many
+ * producers.
+ */
 
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -10,7 +13,7 @@ import { encodeRecord } from '../wire/on-disk.ts'
 import { type ObjectPart, objectDirectory, objectTailBytes, readDirectory, readFooter } from './object-format.ts'
 
 export interface LoadedDirectory {
-  /** Of the whole object. */
+  /** The size of the whole object. */
   readonly size: number
   /** In order of topic, partition and base. */
   readonly parts: readonly ObjectPart[]
@@ -21,7 +24,7 @@ export async function loadDirectory(store: Pick<ObjectStore, 'get'>, key: string
   return { size: footer.size, parts: readDirectory(directory, footer, key) }
 }
 
-/** The footer of any object, and the bytes of its directory. */
+/** Loads the footer of an object of any kind, and the bytes of its directory. */
 export async function loadEnd(store: Pick<ObjectStore, 'get'>, key: string) {
   const { bytes, size } = await store.get(key, { last: objectTailBytes })
   const tail = flattenRope(bytes)
@@ -35,11 +38,11 @@ export async function loadEnd(store: Pick<ObjectStore, 'get'>, key: string) {
   return { footer, directory }
 }
 
-/** What is asked for at first behind the blocks of a part in a shared object. */
+/** How many bytes after a part's blocks the first request for its directory reads, in a shared object. */
 export const sharedPartBytes = 8192
 const sharedPartHeadBytes = 8
 
-/** The directory of one part of a shared object, behind its length and checksum. */
+/** Encodes the directory of one part of a shared object, prefixed with its length and checksum. */
 export function encodeSharedPart(part: ObjectPart): Buffer {
   const record = encodeRecord(objectDirectory, { parts: [part] })
   const head = Buffer.alloc(sharedPartHeadBytes)
@@ -48,7 +51,7 @@ export function encodeSharedPart(part: ObjectPart): Buffer {
   return Buffer.concat([head, record])
 }
 
-/** The parts of a partition in the object of a range. Of a shared object nothing else is fetched. */
+/** Loads the parts of the object that holds `range`. For a shared object, only that range's directory is fetched. */
 export async function loadParts(
   store: Pick<ObjectStore, 'get'>,
   key: string,
@@ -75,7 +78,7 @@ export async function loadParts(
   return parts
 }
 
-/** The object itself is wrong, or gone; not the store. */
+/** Whether the error means that the object is corrupt or missing, rather than that the store failed. */
 export function isOfObject(error: unknown): boolean {
   return error instanceof TidelogError && ['CORRUPT', 'FORMAT', 'STORE_MISSING'].includes(error.code)
 }

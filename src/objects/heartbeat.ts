@@ -1,8 +1,9 @@
 /**
- * The heartbeat of a stateless cluster in its store: one object for each era, which the controller overwrites. A node that is about to
- * restart the cluster watches it first, so that it does not take the store from a cluster that it merely cannot reach.
+ * The heartbeat of a stateless cluster in its object store: one object per era, which the controller overwrites. A node
+ * that is about to restart the cluster watches it first, so that it does not take over the store from a running cluster
+ * that it merely cannot reach.
  *
- * No record depends on it. It compares no clocks: only a change of the object counts.
+ * The safety of records does not depend on it. It compares no clocks: only a change of the object counts.
  */
 import { crc32c } from '../base/crc32c.ts'
 import type { NodeId } from '../base/ids.ts'
@@ -17,12 +18,15 @@ import { isLost } from './restore-io.ts'
 
 const heartbeat = message({ name: 'Heartbea', ...onDisk, versions: [0, 0], body: { nodeId: int32, atMs: int64 } })
 
-/** Some stores allow one write a second to a key. */
+/** Some stores allow only one write per second to a key. */
 export const beatMs = 3000
-/** Outlasts one failed put, or the election of another controller. */
+/** This long without a heartbeat counts as silence. It outlasts one failed put, or the election of a new controller. */
 export const silentMs = 8000
 export const lookMs = 500
-/** Of the time between two looks. The rest was an outage of the store or a pause of this process, which proves no silence. */
+/**
+ * The most time credited between two polls. Any more was an outage of the store or a pause of this process, which
+ * proves no silence.
+ */
 const creditedMsMax = 1500
 
 export interface Era {
@@ -30,7 +34,10 @@ export interface Era {
   readonly era: number
 }
 
-/** Puts the heartbeat whenever `isWanted`, until it is cancelled. A put that hangs does not hold up the next. */
+/**
+ * Writes the heartbeat while `isWanted` is true, until the returned timer is cancelled. A put that hangs does not delay
+ * the next.
+ */
 export function keepBeating(
   {
     store,
@@ -47,14 +54,16 @@ export function keepBeating(
     if (!wanted) return
     const chunks = encodeWhole(heartbeat, { nodeId, atMs: Math.floor(clock.nowMs()) })
     const sum = chunks.reduce((before, chunk) => crc32c(chunk, before), 0)
-    // The writers of records and metadata report a store that fails.
+    // Errors are ignored here, because the writers of records and metadata report a failing store.
     store.put(heartbeatKey(clusterId, era), ropeFrom(chunks), sum, false).catch(() => {})
   }
   beat()
   return { cancel: () => timer.cancel() }
 }
 
-/** `running`: it has gone on for longer than the last puts of a dead process can take. */
+/**
+ * `running` means that heartbeats have continued for longer than the last puts of a dead process could take to arrive.
+ */
 export type Pulse = 'unknown' | 'silent' | 'running'
 
 export class HeartbeatWatch {
@@ -63,14 +72,17 @@ export class HeartbeatWatch {
   readonly #store: Pick<ObjectStore, 'get'>
   readonly #clock: Clock
   readonly #key: string
-  /** By each writer's own clock. A put that arrives late has an older time, and is no sign of life. */
+  /**
+   * The newest heartbeat time of each node, by that node's clock. A put that arrives late has an older time, and does
+   * not count as activity.
+   */
   readonly #newestMs = new Map<number, number>()
   #lookedMs: number | null = null
   #quietMs: number
-  /** Since the first look, or since the end of the latest silence. */
+  /** The time since the first poll, or since the latest silence ended. */
   #activeMs = 0
 
-  /** `wasSilent`: this process has just watched that era fall silent. */
+  /** `wasSilent` is true if this process has just observed that era fall silent. */
   constructor(store: Pick<ObjectStore, 'get'>, clock: Clock, { clusterId, era }: Era, wasSilent = false) {
     this.era = era
     this.#store = store
@@ -79,7 +91,7 @@ export class HeartbeatWatch {
     this.#quietMs = wasSilent ? silentMs : 0
   }
 
-  /** Reads the store at most once in `lookMs`. */
+  /** Polls the heartbeat. Reads the store at most once per `lookMs`. */
   async look(): Promise<Pulse> {
     const before = this.#lookedMs
     if (before !== null && this.#clock.monotonicMs() - before < lookMs) return this.pulse
@@ -88,7 +100,8 @@ export class HeartbeatWatch {
     const passedMs = before === null ? 0 : Math.min(this.#lookedMs - before, creditedMsMax)
     this.#activeMs = this.#quietMs >= silentMs ? 0 : this.#activeMs + passedMs
     this.#quietMs += passedMs
-    // A copy of a store, a standalone node that has stopped gracefully, or a release without heartbeats.
+    // No heartbeat object means a copy of a store, a standalone broker that shut down gracefully, or a release without
+    // heartbeats.
     if (beat === 'none') this.#quietMs = silentMs
     else if (beat !== 'corrupt' && beat.atMs > (this.#newestMs.get(beat.nodeId) ?? -1)) {
       this.#newestMs.set(beat.nodeId, beat.atMs)

@@ -1,14 +1,15 @@
 /**
- * A second get for one that takes longer than 95 of 100 like it: a store sometimes forgets one request for seconds. The first answer
- * counts. At most 5 % of all gets are asked for twice, so that a store that is slow altogether is not asked for more.
+ * Hedged GETs: sends a second request when one takes longer than the 95th percentile of similar ones, because a store
+ * sometimes stalls a single request for seconds. The first response wins. At most 5% of all GETs are hedged, so that a
+ * store that is slow overall gets little extra load.
  */
 import type { Clock } from '../io/clock.ts'
 
-/** Times of as many gets say what is slow. */
+/** The percentile is computed over this many recent GETs. */
 const timesKept = 100
 const slowPlace = 95
 const shareMax = 0.05
-/** Gets above this take their time by their length. */
+/** The latency of larger GETs depends on their size, so they have separate statistics. */
 const shortBytesMax = 1 << 20
 
 export class SecondGet {
@@ -58,7 +59,7 @@ export class SecondGet {
 class RecentTimes {
   readonly #times: number[] = []
   #next = 0
-  /** Null until there are enough to tell. */
+  /** The 95th percentile. Null until there are enough samples. */
   slowMs: number | null = null
 
   note(ms: number): void {

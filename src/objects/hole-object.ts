@@ -1,4 +1,7 @@
-/** Makes the object that takes the place of a segment that was not uploaded, out of what the store has on both sides of it. */
+/**
+ * Builds the placeholder object for a segment that was never uploaded, from the objects before and after it in the
+ * store.
+ */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ArchivedRange, PartitionId, Segment } from '../chain/segment.ts'
@@ -70,7 +73,7 @@ async function sidesOf(io: Taking, id: PartitionId, { kept, lost, later, objects
   return { before, producers, behind: isAnyOpen ? await nextOf(later, objects, partsOf) : [] }
 }
 
-/** Of the first segment that has records, up to its end or the next part that is missing. */
+/** The parts of the first later segment that has records, up to its end or its first missing part. */
 async function nextOf(
   segments: Gap['later'],
   objects: FoundObjects,

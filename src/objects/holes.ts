@@ -1,13 +1,14 @@
 /**
- * What takes the place of a segment that was not uploaded, though later ones were: an object without records, which tells readers what is
- * lost. Transactions may have ended there whose other records are not lost. Their markers are, and so the object's directory says what
- * became of them, as that of any other object does:
+ * A hole is the placeholder for a segment that was never uploaded although later ones were: an object without records,
+ * which shows readers which offsets are lost. A transaction whose other records survive may have ended in the hole. Its
+ * marker is lost, so the placeholder's directory records its outcome, like the directory of any other object:
  *
- *     open before the hole ──► what lies behind it names them, as open or aborted: they go on
- *                          └─► nothing names them: committed where a coordinator's log says so, else aborted
+ *     open before the hole ──► listed after the hole, as open or aborted: it continues
+ *                          └─► not listed: committed if a coordinator's log says so, else aborted
  *
- * A commit behind the hole is named nowhere, and no marker there tells of one: it may be that of the producer's next transaction, which wrote
- * nothing to the partition, or one that was sent again. So what was aborted in the hole would look the same.
+ * A commit after the hole is listed nowhere, and a commit marker there proves nothing. It may belong to the producer's
+ * next transaction, which wrote nothing to the partition, or it may be a resent marker. A transaction that was aborted
+ * in the hole would thus be indistinguishable.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -17,7 +18,7 @@ import type { ObjectPart } from './object-format.ts'
 
 export interface Hole {
   readonly partition: PartitionId
-  /** The segment that would have been there. */
+  /** The id of the lost segment. */
   readonly id: SegmentId
   readonly leaderEpoch: LeaderEpoch
   readonly base: Offset
@@ -26,29 +27,32 @@ export interface Hole {
   readonly createdAtMs: number
 }
 
-/** What the store has on both sides. */
+/** What the store has before and after the hole. */
 export interface Sides {
-  /** The part that ends where the hole begins; null where there is none, or a damaged one. */
+  /** The part that ends where the hole begins. Null if there is none or it is corrupt. */
   readonly before: ObjectPart | null
-  /** All that were known there. */
+  /** The producer state at the start of the hole, as far as it is known. */
   readonly producers: readonly ProducerState[]
-  /** The parts of the next segment with records, as far as they are sound. */
+  /** The intact parts of the next segment that has records. */
   readonly behind: readonly ObjectPart[]
 }
 
-/** A transaction whose end may be lost. */
+/** A transaction whose marker may be lost. */
 export interface EndedTransaction {
   readonly producerId: number
   readonly producerEpoch: number
-  /** A moment at which it was open: epochs of older protocols do not tell a producer's transactions apart. */
+  /**
+   * A time at which the transaction was open. With older protocols, the epoch does not distinguish a producer's
+   * transactions.
+   */
   readonly openMs: number
 }
 
-/** What coordinators wrote down. */
+/** The outcomes that the transaction coordinators have logged. */
 export interface TransactionOutcomes {
-  /** Whole batches out of one of their logs, in its order. */
+  /** Takes whole batches from one coordinator log, in log order. */
   note(log: number, batches: Buffer): void
-  /** False also where nothing is known. */
+  /** Also returns false if the outcome is unknown. */
   isCommitted(ended: EndedTransaction): boolean
 }
 
@@ -56,14 +60,16 @@ export type KnownOutcomes = Pick<TransactionOutcomes, 'isCommitted'>
 
 export interface KnownInHole {
   readonly transactions: SegmentTransactions
-  /** Those whose transaction ended, as a marker at the hole's end would have left them. */
+  /**
+   * The producers whose transaction ended in the hole, in the state that a marker at the hole's end would have left.
+   */
   readonly producers: readonly ProducerState[]
-  /** How many are taken for committed, and how many for aborted, because of what is lost. */
+  /** How many transactions with a lost marker are treated as committed, and how many as aborted. */
   readonly committed: number
   readonly aborted: number
 }
 
-/** `outcomes` are only asked for where they are needed. */
+/** Derives the transaction state of a hole. `outcomes` is called only if it is needed. */
 export async function knownInHole(
   hole: Hole,
   sides: Sides,
@@ -77,7 +83,8 @@ export async function knownInHole(
     const ended = [...inTransaction.values()].filter(({ producerId }) => !goOn.has(producerId))
     return ended.map(state => ({ ...state, batches: [], transactionStart: -1 as const, unsequencedEnd: hole.end }))
   }
-  // The same segment: what is there of it says how those ended whose marker is lost, and which go on behind it.
+  // The hole is the rest of a partly uploaded segment. Its directory already lists the outcomes of transactions whose
+  // marker is lost, and which ones continue after it.
   if (before.segmentId === hole.id) {
     const { aborted, open } = before
     return { transactions: { aborted, open }, producers: endedBut(open), committed: 0, aborted: 0 }

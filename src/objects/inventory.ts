@@ -1,4 +1,7 @@
-/** Compares the objects that the segments in the metadata name with what the store has. It lists one folder at a time, and reads no record. */
+/**
+ * Compares the objects that the metadata's segments reference with the objects in the store. It lists one folder at a
+ * time, and reads no records.
+ */
 import { sideBySide } from '../base/side-by-side.ts'
 import { type ArchivedRange, isStored, type PartitionId, type Segment } from '../chain/segment.ts'
 import { isShared } from '../cluster/archived-segments.ts'
@@ -50,7 +53,10 @@ export async function listFolder(store: Pick<ObjectStore, 'list'>, folder: strin
   return found
 }
 
-/** Ranges whose objects are gone. Pass the result through `isNeeded`: a running cluster may have deleted them meanwhile. */
+/**
+ * The ranges whose objects are missing. Filter the result with `isNeeded`, because a running cluster may have deleted
+ * them meanwhile.
+ */
 export async function missingRanges(
   store: Reader,
   clusterId: ClusterId,
@@ -59,21 +65,21 @@ export async function missingRanges(
 ): Promise<NamedRange[]> {
   const missing: NamedRange[] = []
   const check = async (named: NamedRange, entry: ObjectEntry | null) => {
-    // A list may be out of date.
+    // Confirm with a GET, because a listing may be stale.
     if (entry === null && (await orNull(store.get(named.key, { last: 1 }))) === null) missing.push(named)
   }
   await takeInventory(store, clusterId, metadata, check, partitions)
   return missing.sort((a, b) => (a.key < b.key ? -1 : 1))
 }
 
-/** The segment of that range, if consumers may still ask for its records. A range without bytes is a hole. */
+/** Returns the segment of the range if consumers may still fetch its records. A range without bytes is a hole. */
 export function segmentToRead(metadata: Metadata, { partition, range }: NamedRange): Segment | undefined {
   const { chain = [], logStartOffset = 0 } = metadata.partition(partition) ?? {}
   if (range.end <= logStartOffset || range.length === 0) return undefined
   return chain.find(({ archive }) => archive.some(({ object, base }) => object === range.object && base === range.base))
 }
 
-/** In a running cluster: no replica could serve those records. */
+/** For a running cluster: whether consumers may still fetch the range's records and no replica could serve them. */
 export function isNeeded(metadata: Metadata, named: NamedRange): boolean {
   const segment = segmentToRead(metadata, named)
   return segment !== undefined && (isStored(segment) || (segment.complete ?? []).length === 0)
@@ -84,7 +90,7 @@ export const rangeText = ({ topic, partition, range }: NamedRange): string =>
 
 const namedMax = 100
 
-/** For the log. */
+/** Formats the missing objects for the broker log. */
 export function missingLines(missing: readonly NamedRange[]): string[] {
   const lines = missing.slice(0, namedMax).map(one => `the object ${one.key} is missing, with ${rangeText(one)}`)
   return missing.length > namedMax ? [...lines, `${missing.length - namedMax} more objects are missing`] : lines

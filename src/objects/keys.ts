@@ -1,9 +1,9 @@
 /**
- * Where in the store an object lies (docs/formats/objects.md). A name is given once: the metadata gives each start of a node its own
- * incarnation, and the node counts from 0 within it. So no name ever stands for two contents, and a put that comes late, or twice,
- * overwrites nothing else.
+ * The keys of objects in the store (docs/formats/objects.md). A name is used only once: the metadata gives each start
+ * of a node its own incarnation, and the node numbers its objects from 0 within it. So no name ever stands for two
+ * contents, and a late or repeated put overwrites nothing else.
  *
- * Ids are hex: a folder on some machines does not tell upper from lower case.
+ * Ids are in hex, because some file systems are case-insensitive.
  */
 
 import { crc32c } from '../base/crc32c.ts'
@@ -13,12 +13,13 @@ import type { PartitionId } from '../chain/segment.ts'
 import { folderOfShared, isShared } from '../cluster/archived-segments.ts'
 import { folderOfJournal } from '../cluster/journals.ts'
 
-/** 32 hex digits, as in the identity. */
+/** 32 hex digits, as in the identity file. */
 export type ClusterId = string
 
 /**
- * What takes the place of a damaged object is counted from here on in each life. All else is named at its partition's archived end or never, so
- * that what lies behind that can be told to be nobody's while the life goes on (`orphans.ts`).
+ * In each incarnation, replacements for corrupt objects are numbered from here on. Any other object is recorded in the
+ * metadata only at its partition's uploaded end, or never. So an unrecorded object below that end is known to be an
+ * orphan even while its incarnation is still running (`orphans.ts`).
  */
 export const firstMendingNumber = 1e12
 
@@ -28,7 +29,10 @@ export interface ObjectName {
   readonly number: number
 }
 
-/** What the metadata calls an object by: the kind's letter and the name (`p1-42-7`). The rest of the key follows from the record. */
+/**
+ * How the metadata refers to an object: the letter of its kind and its name (`p1-42-7`). The rest of the key follows
+ * from the segment's record.
+ */
 export type ObjectRef = string
 
 export interface PartitionObject {
@@ -38,7 +42,7 @@ export interface PartitionObject {
   readonly object: ObjectRef
 }
 
-/** A copy of the metadata, by what its key says. Keys are in the order of era, then commands that it has applied. */
+/** The fields of a metadata snapshot's key. Keys sort by era, and then by the number of applied commands. */
 export interface MetadataCopyName extends ObjectName {
   readonly era: number
   readonly applied: number
@@ -55,7 +59,7 @@ export function partitionRef({ nodeId, incarnation, number }: ObjectName): Objec
   return `p${nodeId}-${incarnation}-${number}`
 }
 
-/** Null for what no partition's object is called. */
+/** Returns null if `ref` does not name a partition's object. */
 export function parsePartitionRef(ref: ObjectRef): ObjectName | null {
   const [, nodeId, incarnation, number] = /^p(\d{1,10})-(\d{1,16})-(\d{1,16})$/.exec(ref) ?? []
   if (nodeId === undefined) return null
@@ -63,14 +67,15 @@ export function parsePartitionRef(ref: ObjectRef): ObjectName | null {
   return partitionRef(name) === ref ? name : null
 }
 
-/** Ends with a slash, as all folders here. */
+/** Ends with a slash, like all folders in this file. */
 export function partitionFolder(clusterId: ClusterId, { topicId, index }: PartitionId): string {
   return keyOfCondemned(clusterId, `p/${topicId}-${index}/`)
 }
 
 /**
- * The key of what the metadata has on its list of things to be deleted: a partition's folder, which ends with a slash, or an object in it.
- * Two digits of the folder's checksum go first, so that load spreads over the store.
+ * Builds the full key for an entry of the metadata's list of things to delete: a partition's folder, which ends with a
+ * slash, or an object in it. The key starts with two hex digits of the folder's checksum, which spreads the load over
+ * the store.
  */
 export function keyOfCondemned(clusterId: ClusterId, entry: string): string {
   const path = `${clusterId}/${entry}`
@@ -85,7 +90,7 @@ export function partitionObjectKey({ clusterId, partition, base, object }: Parti
   return `${partitionFolder(clusterId, partition)}${digits(base, offsetDigits)}.${object.slice(1)}`
 }
 
-/** Null for what is none of ours, which is left alone. */
+/** Returns null for a key that is not a partition object of tidelog. Such objects are left alone. */
 export function parsePartitionKey(key: string): PartitionObject | null {
   const parts = /^[0-9a-f]{2}\/([0-9a-f]{32})\/p\/([0-9a-f]{32})-(\d{1,10})\/(\d{20})\.([\d-]+)$/.exec(key)
   if (parts === null) return null
@@ -95,7 +100,7 @@ export function parsePartitionKey(key: string): PartitionObject | null {
   return parsePartitionRef(found.object) !== null && partitionObjectKey(found) === key ? found : null
 }
 
-/** What the metadata calls a shared object by. */
+/** How the metadata refers to a shared object. */
 export const sharedRef = (journal: number, { nodeId, incarnation, number }: ObjectName): ObjectRef =>
   `b${journal}-${nodeId}-${incarnation}-${number}`
 
@@ -118,7 +123,7 @@ export interface JournalKey {
   readonly number: number | null
 }
 
-/** Null for what is neither a numbered nor a shared object of a journal. */
+/** Returns null for a key that is neither a numbered nor a shared object of a journal. */
 export function parseJournalKey(key: string): JournalKey | null {
   const parts = /^[0-9a-f]{2}\/([0-9a-f]{32})\/(?:j\/(\d{1,16})\/(\d{16})|b\/(\d{1,16})\/\d+-\d+-\d+)$/.exec(key)
   if (parts === null) return null
@@ -129,16 +134,16 @@ export function parseJournalKey(key: string): JournalKey | null {
 /** A seal is a header and nothing else. */
 export const isSealSize = (size: number): boolean => size === 64
 
-/** Seals are never deleted: the writer that one has fenced may wake up at any time. */
+/** Seals are never deleted, because the writer that a seal has fenced may resume at any time. */
 export const isSeal = ({ key, size }: { readonly key: string; readonly size: number }): boolean =>
   isSealSize(size) && parseJournalKey(key)?.number != null
 
-/** Whose records a request is about: of an object, or of a partition's folder; null for what is of no topic. */
+/** The topic to which an object or a partition's folder belongs. Null if the key belongs to no topic. */
 export function topicOfKey(key: string): TopicId | null {
   return (/^[0-9a-f]{2}\/[0-9a-f]{32}\/p\/([0-9a-f]{32})-\d+\//.exec(key)?.[1] ?? null) as TopicId | null
 }
 
-/** Every copy of the metadata, and every claim of an era. */
+/** The folder with all metadata snapshots and era claims. */
 export function metadataFolder(clusterId: ClusterId): string {
   return `${clusterId}/m/`
 }
@@ -149,7 +154,10 @@ export function metadataCopyKey(clusterId: ClusterId, name: MetadataCopyName): s
   return `${metadataFolder(clusterId)}${numbers.join('-')}`
 }
 
-/** Who begins that era. Sorts behind the era's copies, and before those of the next. */
+/**
+ * The key of a claim, which names the disk that begins an era. It sorts after that era's snapshots and before those of
+ * the next.
+ */
 export function claimKey(clusterId: ClusterId, era: number, diskId: DiskId): string {
   return `${metadataFolder(clusterId)}${digits(era, numberDigits)}-claim.${diskId}`
 }
@@ -157,7 +165,7 @@ export function claimKey(clusterId: ClusterId, era: number, diskId: DiskId): str
 /** The only object that is overwritten (`heartbeat.ts`). */
 export const heartbeatKey = (clusterId: ClusterId, era: number): string => `${clusterId}/h/${digits(era, numberDigits)}`
 
-/** Of a key in the folder of a cluster's metadata; null for what is none of ours. */
+/** Parses a key in a cluster's metadata folder. Returns null for a key that tidelog did not write. */
 export function parseMetadataKey(key: string): MetadataKey | null {
   const name = /^[0-9a-f]{32}\/m\/(.+)$/.exec(key)?.[1] ?? ''
   const claim = /^(\d{16})-claim\.([0-9a-f]{32})$/.exec(name)

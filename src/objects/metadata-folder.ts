@@ -4,8 +4,9 @@ import { type ClusterId, metadataFolder } from './keys.ts'
 import { type ClaimKey, type CopyKey, type Found, foundIn } from './store-ownership.ts'
 
 /**
- * There are three snapshots, but any number where deletes fail. A restore needs the newest and pruning the oldest, so this many are kept of
- * each end. It is more than one request deletes: the oldest snapshot that remains after pruning is still known.
+ * There are normally three snapshots, but any number if deletes fail. A restore needs the newest and pruning needs the
+ * oldest, so a listing keeps this many at each end. That is more than one request deletes, so the oldest snapshot that
+ * remains after pruning is still known.
  */
 const snapshotsPerEnd = 2000
 
@@ -24,8 +25,8 @@ export async function listMetadata(store: Pick<ObjectStore, 'list'>, clusterId: 
 const hexDigits = [...'0123456789abcdef']
 
 /**
- * The clusters that have something in the store. Other keys are passed over a folder at a time, of which there are 256 with partitions
- * and one for each cluster.
+ * Lists the clusters that have data in the store. Other keys are skipped a whole top-level folder at a time; there are
+ * 256 such folders for partitions, and one for each cluster.
  */
 export async function clustersIn(store: Pick<ObjectStore, 'list'>): Promise<readonly ClusterId[]> {
   const found = await Promise.all(hexDigits.map(digit => clustersFrom(store, digit)))
@@ -39,7 +40,7 @@ async function clustersFrom(store: Pick<ObjectStore, 'list'>, digit: string): Pr
     if (entry === null) return found
     const folder = entry.key.split('/', 1)[0] as string
     if (/^[0-9a-f]{32}$/.test(folder)) found.push(folder)
-    // Behind every key of that folder.
+    // This sorts after every key in that folder.
     after = `${folder}/~`
   }
 }

@@ -22,7 +22,7 @@ export const commandLog = message({
   body: { clusterId: uuid, era: int64, first: int64, commands: array(bytes) },
 })
 
-/** A log object, as a list shows it. */
+/** An object of the metadata log, as a listing shows it. */
 export interface LogKey {
   readonly key: string
   readonly size: number
@@ -47,7 +47,7 @@ export async function putCommands(
   await store.put(`${logFolder(clusterId)}${numbers.join('-')}`, ropeFrom(chunks), sum, false)
 }
 
-/** In the order of era, first and last command; a page at a time. Other names are ignored. */
+/** Lists the log's objects page by page, sorted by era, first command and last command. Other names are ignored. */
 export async function* logPages(store: Pick<ObjectStore, 'list'>, clusterId: ClusterId): AsyncGenerator<LogKey[]> {
   for await (const { entries } of pagesOf(store, logFolder(clusterId))) {
     yield entries.flatMap(({ key, size }) => parseLogKey(key, size) ?? [])
@@ -79,7 +79,10 @@ export async function listLogAfter(
   return found
 }
 
-/** Empty for an object that is gone or corrupt. It is read twice before that, as the damage may be of the response only. */
+/**
+ * Returns no commands if the object is missing or corrupt. It is read twice before that, because only the response may
+ * be corrupt.
+ */
 export async function readCommands(
   store: Pick<ObjectStore, 'get'>,
   clusterId: ClusterId,
@@ -110,7 +113,10 @@ export function decodeCommands(
   throw new TidelogError('CORRUPT', `${key} has other commands than its name says`)
 }
 
-/** Applies the commands that follow `state` without a gap. The caller compares where it ends with what the store should have. */
+/**
+ * Applies the commands that follow `state` without a gap. The caller checks whether the result reaches the latest state
+ * that the store should have.
+ */
 export async function replayLog(
   { store, warn }: { readonly store: Pick<ObjectStore, 'get'>; readonly warn: (message: string) => void },
   clusterId: ClusterId,

@@ -1,6 +1,7 @@
 /**
- * A copy of the metadata in the store (docs/formats/objects.md): the file `metadata` as it would lie on the disk at that moment, and
- * the high watermark of every partition, by which a restore says what it could not bring back.
+ * The format of a metadata snapshot in the object store (docs/formats/objects.md). It holds the file `metadata` as it
+ * would be on disk at that moment, and the high watermark of every partition. A restore uses the watermarks to report
+ * what it could not bring back.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -16,24 +17,24 @@ import type { ClusterId } from './keys.ts'
 
 const fields = {
   clusterId: uuid,
-  /** As the whole file of that name. */
+  /** The complete contents of the file `metadata`. */
   metadata: bytes,
-  /** Of topics that are not deleted, by partition; -1 where the node that made the copy did not know. */
+  /** For each topic that is not deleted, by partition. -1 if the node that took the snapshot did not know the value. */
   highWatermarks: array(struct({ topicId: uuid, offsets: array(offset) })),
-  /** Where the scrubber goes on, and when it was there; -1 for nowhere yet. */
+  /** The scrubber's next position, and the time at which it got there; -1 if it has not started. */
   scrubNext: tagged(0, 0, int64, -1),
   scrubbedAtMs: tagged(1, 0, int64, -1),
 }
 
 const head = { name: 'ClusterCopy', ...onDisk, versions: [0, 0] } as const
 export const clusterCopy = message({ ...head, body: fields })
-/** The same bytes, written without joining the pieces of the file: it may have tens of megabytes. */
+/** Encodes the same bytes without concatenating the chunks of the metadata file, which may have tens of megabytes. */
 const clusterCopyInPieces = message({ ...head, body: { ...fields, metadata: records } })
 
-/** Among all objects in the order of the metadata, the next one to be checked. */
+/** The scrubber's progress: `next` is the index of the next object to verify, among all objects in metadata order. */
 export interface ScrubPlace {
   readonly next: number
-  /** When the one before it was. */
+  /** When the previous object was verified. */
   readonly atMs: number
 }
 
@@ -66,7 +67,7 @@ export function encodeClusterCopy(
   return { body: ropeFrom(chunks), crc32c: chunks.reduce((sum, chunk) => crc32c(chunk, sum), 0) }
 }
 
-/** Throws what is wrong with it; `key` is for that text. */
+/** Throws if the snapshot is invalid. `key` is used in the error message. */
 export function decodeClusterCopy(body: Rope, key: string, clusterId: ClusterId): ClusterCopy {
   const copy = decodeWhole(flattenRope(body), key, clusterCopy)
   if (copy.clusterId !== clusterId) throw new TidelogError('CORRUPT', `${key} is of another cluster`)

@@ -1,6 +1,7 @@
 /**
- * The layout of objects (docs/formats/objects.md): a header, blocks of whole record batches as they were acknowledged, a directory
- * that says what is where, a footer. Every byte is under a checksum, and the object's last 64 KiB bring footer and directory.
+ * The layout of objects (docs/formats/objects.md): a header, blocks of whole record batches exactly as acknowledged, a
+ * directory of the blocks, and a footer. Every byte is covered by a checksum, and reading the last 64 KiB normally
+ * yields both footer and directory.
  */
 import { crc32c, joinCrc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -43,9 +44,9 @@ const magic = Buffer.from('TIDEBLOB')
 const objectVersion = 1
 export const objectHeaderBytes = 64
 const objectFooterBytes = 64
-/** Of a block; a longer batch is a block alone. */
+/** The maximum size of a block. A longer batch gets a block of its own. */
 export const blockBytesMax = 512 * 1024
-/** What is asked for at first to learn what an object has. */
+/** How much of an object's tail is read first, to get its footer and directory. */
 export const objectTailBytes = 64 * 1024
 
 export const objectKinds = { p: 1, b: 2, j: 3, seal: 4 } as const
@@ -64,25 +65,34 @@ const partTable = struct({
   /** -1 for none. */
   maxTimestamp: int64,
   maxTimestampBase: offset,
-  /** Batches' headers state the highest timestamp as their records have it. */
+  /** True if the batch headers state the real maximum timestamp of their records. */
   timesSettled: bool,
   /** CRC-32C over the first 21 bytes of each batch of the part in order. */
   checksum: uint32,
   /** CRC-32C over the bytes of all its blocks. */
   crc: uint32,
-  /** Offsets that are lost. No block reaches over one. */
+  /** Offsets that are lost. No block spans a hole. */
   holes: array(stretch),
-  /** Those that overlap with the part, also where their marker lies behind it. */
+  /** The aborted transactions that overlap the part, even if their marker comes after it. */
   aborted: array(struct({ producerId: int64, firstOffset: offset, lastOffset: offset, lastStableOffset: offset })),
   producers: array(producerTable),
-  /** `producers` are all that the partition knew at `end`; else those that wrote in this part. */
+  /**
+   * True if `producers` is the partition's complete producer state at `end`. Otherwise it lists only the producers that
+   * wrote in this part.
+   */
   knowsProducers: bool,
   blocks: array(struct({ offset, position: int64, length: int32, maxTimestamp: int64, crc: uint32 })),
-  /** Open at the segment's end, and begun before that of the part. */
+  /** The transactions that are open at the segment's end and began before this part's end. */
   open: tagged(0, 0, array(struct({ producerId: int64, firstOffset: offset })), []),
-  /** `aborted` and `open` were compared with the part's markers. Release c701309 did not do that (`part-scans.ts`). */
+  /**
+   * True if `aborted` and `open` were compared with the part's markers. Release c701309 did not do that
+   * (`part-scans.ts`).
+   */
   isChecked: tagged(1, 0, bool, false),
-  /** Not null where `aborted` and `open` were worked out from this part's batches alone: the producers with a marker in it. */
+  /**
+   * The producers with a marker in this part. Null unless `aborted` and `open` were derived from this part's batches
+   * alone.
+   */
   ended: tagged(2, 0, nullableArray(int64), null),
 })
 
@@ -93,7 +103,7 @@ export const objectDirectory = message({
   body: { parts: array(partTable) },
 })
 
-/** A stretch of one partition in an object. */
+/** An offset range of one partition in an object. */
 export type ObjectPart = Body<typeof objectDirectory>['parts'][number]
 export type ObjectBlock = ObjectPart['blocks'][number]
 type Mutable<T> = { -readonly [key in keyof T]: T[key] }
@@ -116,21 +126,25 @@ export interface WrittenObject {
   readonly part: ObjectPart
 }
 
-/** What a segment's seal file says, where the part reaches its end. */
+/** The producer state from a segment's seal file, for a part that reaches the segment's end. */
 export interface KnownAtEnd {
   readonly producers: readonly ProducerState[]
   readonly isAll: boolean
 }
 
-/** Of such a batch its own checksum becomes part of the object's: shorter ones cost less to look through once more. */
+/**
+ * For a batch of at least this size, its own checksum is combined into the object's. Shorter batches are cheaper to
+ * checksum again.
+ */
 const joinedBytesMin = 32 * 1024
 
 /**
- * An object of one partition, written from front to back. What is given to it is summed up at once, so that the pieces, not the object,
- * say how long the event loop is held. It keeps the memory that it is given until the object is not needed any more.
+ * Builds an object of one partition from front to back. Each piece is checksummed as it is added, so the size of the
+ * pieces, not of the object, determines how long the event loop is blocked. The writer references the buffers that it
+ * is given until the object is no longer needed.
  */
 export class PartitionObjectWriter {
-  /** What its batches say of transactions. */
+  /** The transactions derived from the batches added so far. */
   readonly scan: TransactionScan
   readonly #chunks: Buffer[]
   readonly #about: Pick<Segment, 'id' | 'leaderEpoch'> & { readonly partition: PartitionId; readonly base: Offset }
@@ -145,7 +159,7 @@ export class PartitionObjectWriter {
   #records = 0
   #maxTimestamp = noTimestamp
   #maxTimestampBase: Offset
-  /** A hole lies behind the last block: the next batch begins another. */
+  /** True at the start and after a hole, where the next batch must begin a new block. */
   #isCut = true
 
   constructor(clusterId: ClusterId, name: ObjectName, about: PartitionObjectWriter['about']) {
@@ -158,22 +172,22 @@ export class PartitionObjectWriter {
     this.#maxTimestampBase = about.base
   }
 
-  /** Where the object belongs, as it was made with. */
+  /** The partition, segment and base offset that were passed to the constructor. */
   get about() {
     return this.#about
   }
 
-  /** Behind the last offset that is in it, or known to be lost. */
+  /** The offset after the last one that was added or marked as lost. */
   get end(): Offset {
     return this.#end
   }
 
-  /** Of the blocks so far. */
+  /** The size of the blocks so far. */
   get bytes(): number {
     return this.#size - objectHeaderBytes
   }
 
-  /** Whole batches that go on at `end`, each of which was just found to match its own checksum. */
+  /** Adds whole batches that continue at `end`. Each must just have been verified against its own checksum. */
   add(batches: Buffer, seenAtMs: number): void {
     let at = 0
     let summedTo = 0
@@ -215,7 +229,7 @@ export class PartitionObjectWriter {
     this.#chunks.push(batches)
   }
 
-  /** What lies up to `to` is lost. */
+  /** Marks the offsets up to `to` as lost. */
   skip(to: Offset): void {
     invariant(to > this.#end, 'a hole has something in it')
     const last = this.#holes.at(-1)
@@ -226,7 +240,10 @@ export class PartitionObjectWriter {
     this.#isCut = true
   }
 
-  /** `transactions`: of the whole segment, or what `scan` has found. */
+  /**
+   * Appends the directory and footer. The transactions are either those of the whole segment, or those that `scan` has
+   * found.
+   */
   finish(
     known: KnownAtEnd | null,
     timesSettled: boolean,
@@ -265,12 +282,12 @@ export class PartitionObjectWriter {
     return { body, crc32c: crc32c(footer, crc32c(directory, this.#crcOfAll)), part }
   }
 
-  /** More of the last block. It is looked through once for all three sums. */
+  /** Adds bytes to the last block. They are checksummed once, and the result is combined into all three checksums. */
   #sum(bytes: Buffer): void {
     if (bytes.length > 0) this.#join(crc32c(bytes), bytes.length)
   }
 
-  /** So many bytes more, whose sum is known. */
+  /** Adds `length` bytes whose checksum is already known. */
   #join(crc: number, length: number): void {
     const block = this.#blocks.at(-1) as Mutable<ObjectBlock>
     block.crc = joinCrc32c(block.crc, crc, length)
@@ -280,14 +297,14 @@ export class PartitionObjectWriter {
   }
 }
 
-/** What the metadata keeps of a part. */
+/** The entry that the metadata keeps for a part. */
 export function rangeOf(object: ObjectRef, part: ObjectPart): ArchivedRange {
   const length = part.blocks.reduce((sum, block) => sum + block.length, 0)
   const position = part.blocks[0]?.position ?? objectHeaderBytes
   return { object, position, length, base: part.base, end: part.end, crc: part.crc, etag: '' }
 }
 
-/** Of an object's last bytes, 64 at least. `what` is named in errors. */
+/** Decodes the footer from an object's tail of at least 64 bytes. `what` names the object in errors. */
 export function readFooter(tail: Buffer, size: number, what: string): ObjectFooter {
   if (tail.length < objectFooterBytes) throw corrupt(what, 'is too short')
   const footer = tail.subarray(tail.length - objectFooterBytes)
@@ -301,7 +318,9 @@ export function readFooter(tail: Buffer, size: number, what: string): ObjectFoot
   return { kind, size, directory }
 }
 
-/** The parts, in order of topic, partition and base. `bytes` are those that the footer names. */
+/**
+ * Decodes the parts, sorted by topic, partition and base offset. `bytes` is the directory that the footer points to.
+ */
 export function readDirectory(bytes: Buffer, { directory, size }: ObjectFooter, what: string): readonly ObjectPart[] {
   if (bytes.length !== directory.length || crc32c(bytes) !== directory.checksum)
     throw corrupt(what, 'has a directory that does not match its checksum')
@@ -313,7 +332,7 @@ export function readDirectory(bytes: Buffer, { directory, size }: ObjectFooter, 
   return parts
 }
 
-/** Of an object's first 64 bytes. */
+/** Decodes the header from an object's first 64 bytes. */
 export function readHeader(bytes: Buffer, what: string): ObjectHeader {
   if (bytes.length < objectHeaderBytes) throw corrupt(what, 'is too short')
   const header = bytes.subarray(0, objectHeaderBytes)
@@ -341,7 +360,7 @@ export function encodeFooter(kind: ObjectKind, position: number, directory: Buff
   return summed(footer)
 }
 
-/** Header and footer are of one length, and begin and end alike. */
+/** Header and footer have the same length, start with the same fields, and both end with a checksum. */
 function marked(kind: ObjectKind): Buffer {
   const bytes = Buffer.alloc(objectHeaderBytes)
   magic.copy(bytes)
@@ -372,7 +391,10 @@ function corrupt(what: string, why: string): TidelogError {
   return new TidelogError('CORRUPT', `${what} ${why}`)
 }
 
-/** Whether what the store gives back as an object's last bytes is the end of what was put there: its directory, and with that its length. */
+/**
+ * Whether the size and tail that the store returned match the uploaded `body`. The tail includes the object's
+ * directory.
+ */
 export function isEndOf(body: Rope, found: { readonly bytes: Rope; readonly size: number }): boolean {
   const tail = sliceRope(body, Math.max(0, body.length - objectTailBytes), body.length)
   return found.size === body.length && flattenRope(found.bytes).equals(flattenRope(tail))

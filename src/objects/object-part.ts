@@ -1,4 +1,4 @@
-/** What a reader has to know of a stretch of a segment in the store: where its blocks lie, and what must be true of them. */
+/** A reader's view of one part of a segment in the store: where its blocks are, and how to verify them. */
 import { crc32c } from '../base/crc32c.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -6,13 +6,13 @@ import type { SegmentTransactions } from '../log/transactions.ts'
 import { batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import type { ObjectPart } from './object-format.ts'
 
-/** Whole batches, one behind the other. */
+/** A block of whole, consecutive batches, and its position in the object. */
 export interface PlacedBlock {
   readonly offset: Offset
   readonly end: Offset
   readonly position: number
   readonly length: number
-  /** As the headers of its batches state it; -1 for none. */
+  /** The highest timestamp that its batch headers state; -1 for none. */
   readonly maxTimestamp: number
   readonly crc: number
 }
@@ -23,21 +23,22 @@ export interface ArchivedPart {
   readonly leaderEpoch: LeaderEpoch
   readonly base: Offset
   readonly end: Offset
-  /** Whether `maxTimestamp` of blocks is what the records have, and not only what their headers state. */
+  /** True if the blocks' `maxTimestamp` is verified against the records, and not only taken from the batch headers. */
   readonly timesSettled: boolean
-  /** In order. What lies between them is lost. */
+  /** In offset order. Offsets between blocks are lost. */
   readonly blocks: readonly PlacedBlock[]
-  /** Those that overlap with it. */
+  /** The transactions that overlap this part. */
   readonly transactions: SegmentTransactions
   readonly hasHoles: boolean
-  /** Its directory has the state of all producers: it ends its segment, and its uploader knew them. */
+  /** True if its directory has the full producer state: the part ends its segment, and its uploader had that state. */
   readonly knowsProducers: boolean
   readonly doubt: Doubt
 }
 
 /**
- * Whether a directory that lists no transaction may have been written without producer state (`part-scans.ts`). Its list of the
- * producers that wrote in the part tells if there are transactional batches, but an empty list of a segment's last part tells nothing.
+ * Whether a directory that lists no transaction may have been written without producer state (`part-scans.ts`). Its
+ * list of the producers that wrote in the part shows whether there are transactional batches. In a segment's last part,
+ * however, an empty list proves nothing.
  */
 type Doubt = 'none' | 'no transactional batches' | 'transactional batches' | 'no producers'
 
@@ -54,7 +55,8 @@ export function doubtOf({ isChecked, knowsProducers, blocks, aborted, open, prod
 
 export function transactionsOf(part: ObjectPart): SegmentTransactions {
   const { aborted, open, holes } = part
-  // What was open before a part in doubt passes through it, unless a scan finds the marker.
+  // For a part in doubt, transactions that were open before it are assumed to stay open, unless a scan finds their
+  // marker.
   const ended = doubtOf(part) === 'none' ? part.ended : []
   return ended === null ? { aborted, open } : { aborted, open, ended: new Set(ended), hasGap: holes.length > 0 }
 }
@@ -66,7 +68,7 @@ export function archivedPart(key: string, part: ObjectPart): ArchivedPart {
   const { leaderEpoch, base, end, timesSettled, holes } = part
   const blocks = part.blocks.map(({ offset, position, length, maxTimestamp, crc }, i) => {
     const next = part.blocks[i + 1]?.offset ?? end
-    // No block reaches over a hole.
+    // No block spans a hole.
     const hole = holes.find(({ from }) => from > offset && from <= next)
     return { offset, end: hole?.from ?? next, position, length, maxTimestamp, crc }
   })
@@ -75,7 +77,7 @@ export function archivedPart(key: string, part: ObjectPart): ArchivedPart {
   return { partition, key, leaderEpoch, base, end, timesSettled, blocks, hasHoles: holes.length > 0, ...known }
 }
 
-/** The place of the first block that ends behind `offset`. */
+/** The index of the first block that ends after `offset`. */
 export function blockAt({ blocks }: Pick<ArchivedPart, 'blocks'>, offset: Offset): number {
   let low = 0
   let high = blocks.length
@@ -88,8 +90,8 @@ export function blockAt({ blocks }: Pick<ArchivedPart, 'blocks'>, offset: Offset
 }
 
 /**
- * Whether these are the bytes that were acknowledged: the block's sum, and what the batches' own checksums leave out, which is known
- * from their place.
+ * Whether these are the bytes that were acknowledged. Verifies the block's checksum, and the offsets and leader epoch,
+ * which the batches' own checksums do not cover.
  */
 export function isSoundBlock(
   bytes: Buffer,

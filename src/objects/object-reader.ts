@@ -1,8 +1,9 @@
 /**
- * Reads what lies in the store: block cache, then one get for all missing neighbours. What comes out was checked, and is what was
- * acknowledged.
+ * Reads records from the object store: from the block cache, or with one GET for all adjacent missing blocks.
+ * Everything that it returns is verified to be the acknowledged bytes.
  *
- * A slow store is not an error: whoever has waited long enough is told that it is late, the get goes on, and who asks again finds it.
+ * A slow store is not an error. A read that has waited long enough returns `late`, the GET continues, and a later read
+ * finds the result.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
@@ -24,27 +25,30 @@ import { ReadAhead, type Reader } from './read-ahead.ts'
 import { RecentFindings } from './recent-findings.ts'
 import { StoreGets } from './store-gets.ts'
 
-/** The record of the segment that holds an offset, as it is now; null where it is not to be read from the store. */
+/**
+ * Returns the current metadata record of the segment that contains an offset, or null if that segment should not be
+ * read from the store.
+ */
 export type ArchivedSegments = (offset: Offset) => Pick<Segment, 'archive'> | null
 
 export interface ArchiveRequest {
   readonly from: Offset
   readonly bytesMax: number
-  /** The first batch comes however large it is. */
+  /** Return the first batch however large it is. */
   readonly minOne: boolean
   readonly waitMs: number
 }
 
 export type ArchiveRead =
-  /** Whole batches; the first may begin below `from`. Released once. */
+  /** Whole batches; the first may begin below `from`. `release` must be called once. */
   { readonly kind: 'records'; readonly records: Rope; readonly release: () => void } | ArchiveMiss
 
 export type ArchiveMiss =
-  /** Not yet: asked again, it may be there. */
+  /** The records have not arrived yet. A later read may find them. */
   | { readonly kind: 'late' }
-  /** The store has not answered anything for long, or has something that this program cannot read. */
+  /** The store has not responded for a long time, or the object has a format that this version cannot read. */
   | { readonly kind: 'unavailable' }
-  /** What should be there is lost, up to `end`. */
+  /** The records up to `end` are lost. */
   | { readonly kind: 'damaged'; readonly end: Offset }
 
 export interface ArchiveDamage {
@@ -58,34 +62,34 @@ export interface ArchiveReaderOptions {
   readonly store: Pick<ObjectStore, 'get'>
   readonly clock: Clock
   readonly clusterId: ClusterId
-  /** `tidelog.block.cache.bytes`; directories have an eighth of it. */
+  /** `tidelog.block.cache.bytes`. Directories get an eighth of it. */
   readonly cacheBytes: number
-  /** Of what is asked of the store; left out for no limit. */
+  /** The rate limit for reads from the store. Absent for no limit. */
   readonly bytesPerSecondMax?: () => number
   readonly onDamage: (damage: ArchiveDamage) => void
-  /** Overwrites memory that nobody should look at any more. */
+  /** Overwrites released memory, to expose a use after release. */
   readonly wipesMemory?: boolean
 }
 
-/** A batch out of a look through a segment; without bytes where it is damaged. */
+/** A batch from a scan of a segment. `bytes` is null if it is corrupt. */
 export interface ArchivedBatch {
   readonly header: BatchHeader
   readonly bytes: Rope | null
-  /** Whether its header states the highest timestamp as its records have it. */
+  /** Whether its header is known to state the real maximum timestamp of its records. */
   readonly isStated: boolean
 }
 
-/** A missing object may have been replaced meanwhile: so often the metadata is asked. */
+/** How often the metadata is consulted for a missing object, which may have been replaced meanwhile. */
 const looksMax = 3
 const late: ArchiveMiss = { kind: 'late' }
 const unavailable: ArchiveMiss = { kind: 'unavailable' }
 
-/** Where a reader is. */
+/** A reader's current position. */
 interface Place {
   readonly id: PartitionId
   readonly segments: ArchivedSegments
   readonly part: ArchivedPart
-  /** Of the block, among the part's. */
+  /** The index of the block within the part. */
   readonly at: number
   readonly reader: Reader
 }
@@ -99,7 +103,7 @@ export class ArchiveReader {
   readonly #loads: BlockLoads
   readonly #ahead: ReadAhead
   readonly #scans: PartScans
-  /** Objects that were looked for in vain. */
+  /** Objects that were recently found missing. */
   readonly #missing: RecentFindings<'missing'>
 
   constructor(options: ArchiveReaderOptions) {
@@ -127,12 +131,12 @@ export class ArchiveReader {
     this.#missing = new RecentFindings(clock)
   }
 
-  /** Of blocks and directories. */
+  /** The memory used by cached blocks and directories. */
   get bytes(): number {
     return this.cache.bytes + this.#directories.bytes
   }
 
-  /** What an uploader has read back. */
+  /** Caches the directory of an object that the uploader has just read back. */
   noteObject(key: string, parts: readonly ObjectPart[]): void {
     this.#directories.note(key, parts)
   }
@@ -158,8 +162,8 @@ export class ArchiveReader {
   }
 
   /**
-   * In order, the batches from `from` on, up to where the store's part of the log ends or `to`; none out of blocks whose headers state no
-   * time as late as `sinceMs`. Rejects with OVERLOADED where the store does not give them in time.
+   * Yields the batches from `from` on, in order, up to `to` or the end of the uploaded log. Skips blocks that have no
+   * timestamp of `sinceMs` or later. Rejects with OVERLOADED if the store does not deliver in time.
    */
   async *batches(
     id: PartitionId,
@@ -197,8 +201,9 @@ export class ArchiveReader {
   }
 
   /**
-   * Transactions that overlap with the stretch around an offset, up to `end`; null where that is damaged: whoever else has the records has
-   * to say it. Rejects with OVERLOADED where the store does not say it in time.
+   * Returns the transactions that overlap the part containing `offset`, and that part's `end`. `known` is null if the
+   * part is corrupt; another source of the records must then supply them. Rejects with OVERLOADED if the store does not
+   * respond in time.
    */
   async transactionsAt(
     id: PartitionId,
@@ -216,7 +221,8 @@ export class ArchiveReader {
     const { end } = part
     const archive = segments(offset)?.archive ?? []
     if (!needsScan(part, archive.at(-1)?.end === end)) return { known: part.transactions, end }
-    // Its empty lists are true if the same process uploaded the segment's last part and knew the producers.
+    // The part's empty lists are correct if the same process uploaded the segment's last part and had the producer
+    // state.
     const last = archive.at(-1)
     if (
       last !== undefined &&
@@ -231,7 +237,10 @@ export class ArchiveReader {
     return { known: await this.#scans.transactionsOf(part, Math.max(untilMs - clock.monotonicMs(), 0)), end }
   }
 
-  /** What the store has at an offset. A missing object may have been replaced meanwhile, and then the record names another. */
+  /**
+   * Finds the part that contains an offset. If its object is missing, the metadata is consulted again, because the
+   * object may have been replaced.
+   */
   async #partAt(
     id: PartitionId,
     segments: ArchivedSegments,
@@ -267,7 +276,8 @@ export class ArchiveReader {
     const taking = this.#loads.take(part, block, untilMs - this.#options.clock.monotonicMs())
     const taken = taking instanceof Promise ? await taking : taking
     if (typeof taken !== 'string') return taken
-    // Its directory is at hand, and so it was there: whoever asks again looks for that anew.
+    // The object existed when its directory was cached. Forget the directory, so that the next read resolves the object
+    // again.
     if (taken === 'missing') this.#directories.forget(directoryName(part.key, part.blocks[0]?.position))
     return taken === 'missing' ? late : this.#miss(taken, block.end)
   }
@@ -277,7 +287,7 @@ export class ArchiveReader {
     return why === 'unreadable' || this.gets.awayMs >= slowMsMax ? unavailable : late
   }
 
-  /** Begins the get of the block at hand where it is missing, and the next one in time. */
+  /** Starts a GET for the current block if it is missing, or the next read-ahead if that is due. */
   #askAhead(place: Place): void {
     const { part, at, reader } = place
     const { blocks } = part
@@ -312,7 +322,7 @@ export class ArchiveReader {
     this.#ahead.grow(reader)
   }
 
-  /** The object is read to its end soon: the next one's directory and first blocks. */
+  /** Near the end of an object, prefetches the next object's directory and first blocks. */
   async #lookOn({ id, segments, part: { end }, reader }: Place): Promise<void> {
     if (reader.isLookingOn || reader.windowBytes === 0) return
     reader.isLookingOn = true
@@ -321,7 +331,7 @@ export class ArchiveReader {
     if (!('kind' in part) && part.blocks.length > 0) this.#askAhead({ id, segments, part, at: 0, reader })
   }
 
-  /** Out of the first block, and out of those behind it that are at hand. */
+  /** Collects batches from the first block, and from the following blocks that are already cached. */
   #collect(part: ArchivedPart, at: number, first: HeldBlock, { from, bytesMax, minOne }: ArchiveRequest) {
     const chunks: Buffer[] = []
     const held: HeldBlock[] = []
@@ -353,7 +363,7 @@ function isSameUploader(one: ArchivedRange, other: ArchivedRange | undefined): b
   return a !== null && b !== null && a.nodeId === b.nodeId && a.incarnation === b.incarnation
 }
 
-/** Whole batches from the one that holds `from` on. */
+/** Returns whole batches of a block, starting with the one that contains `from`. */
 function cutBatches(block: Buffer, from: Offset, bytesMax: number, minOne: boolean) {
   let start = 0
   let header = readBatchHeader(block)
@@ -380,7 +390,7 @@ function* batchesIn(block: Buffer, from: Offset, isStated: boolean): Generator<A
   }
 }
 
-/** Stands for all that is lost in a stretch. */
+/** A placeholder batch that stands for a whole range of lost offsets. */
 function lostBatch(base: Offset, end: Offset, maxTimestamp = -1, leaderEpoch = -1 as LeaderEpoch): ArchivedBatch {
   const nobody = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
   const about = { baseOffset: base, lastOffsetDelta: end - base - 1, leaderEpoch, maxTimestamp, ...nobody }

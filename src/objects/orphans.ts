@@ -1,7 +1,8 @@
 /**
- * Which objects in the store belong to nobody: put by a life that ended before the metadata heard of them, or too late. Only what can
- * never be named any more counts: it lies below what its partition has in the store without a gap, where uploads are never named; only what
- * takes the place of something damaged is, by a life that goes on. What lies behind that end may be taken in by a restore.
+ * Identifies orphaned objects: those that an incarnation uploaded but never recorded in the metadata, because it ended
+ * first or the put came too late. An object counts only if it can never be referenced any more, which means that it
+ * lies below its partition's contiguous uploaded end. No upload is recorded there, except a running incarnation's
+ * replacement for a corrupt object. Objects beyond that end are kept, because a restore may still use them.
  */
 import type { Offset } from '../base/ids.ts'
 import { archivedEnd, isArchived, type Partition, type PartitionId, partitionKey } from '../chain/segment.ts'
@@ -20,7 +21,7 @@ interface Known {
   readonly archivedEnd: Offset
 }
 
-/** For many objects of the same state: what it says of a partition is gathered once. */
+/** Checks many objects against one metadata state, and collects each partition's references only once. */
 export class Orphans {
   readonly #metadata: Metadata
   readonly #partitions = new Map<string, Known | null>()
@@ -35,17 +36,23 @@ export class Orphans {
     if (name === null || !this.#isOver(name)) return false
     if (condemned.has(folderOfObjects(partition)) || condemned.has(objectOf(partition, { object, base }))) return false
     const known = this.#known(partition)
-    // The topic is gone, and what was to be deleted with it was.
+    // If `known` is null, the topic is deleted and its cleanup has finished.
     return known === null || (!known.objects.has(object) && base < known.archivedEnd)
   }
 
-  /** An object of a journal that has ended, put too late for the deletion of its folders. Or the cluster was restored without that journal. */
+  /**
+   * Whether this is an object of a finished journal that was put after the journal's folders were deleted, or of a
+   * journal that a restore left out.
+   */
   hasOfJournal({ journal }: JournalKey): boolean {
     const { journals, condemned, nextSegmentId } = this.#metadata
     return journal < nextSegmentId && !journals.records.has(journal) && !condemned.has(folderOfShared(journal))
   }
 
-  /** A node, or a life, that nobody has heard of may be one that a later state knows. */
+  /**
+   * Whether the uploader can no longer record this object below the uploaded end. False for an unknown node or
+   * incarnation, because a later metadata state may know it.
+   */
   #isOver({ nodeId, incarnation, number }: ObjectName): boolean {
     const { nodes, removedNodes } = this.#metadata
     const node = nodes.get(nodeId)

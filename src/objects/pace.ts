@@ -1,7 +1,10 @@
-/** So many bytes a second, over all who share it: whoever comes waits until what was taken before him has had its time. */
+/**
+ * A rate limiter in bytes per second, shared by all its callers. Each caller waits until the bytes taken before it are
+ * paid off.
+ */
 import type { Clock } from '../io/clock.ts'
 
-/** A long wait is taken in parts, so that a new rate holds for it too. */
+/** A long wait is split into short sleeps, so that a changed rate applies to it too. */
 const sleepMsMax = 1000
 
 export class Pace {
@@ -9,7 +12,7 @@ export class Pace {
   readonly #sleep: (waitMs: number) => Promise<void>
   readonly #bytesPerSecond: () => number
   #takenBytes = 0
-  /** Of those taken, as many as the rate had allowed at `#paidAtMs`. */
+  /** How many of the taken bytes the rate had allowed as of `#paidAtMs`. */
   #paidBytes = 0
   #paidAtMs = 0
 
@@ -19,7 +22,7 @@ export class Pace {
     this.#bytesPerSecond = bytesPerSecond
   }
 
-  /** Waits until the rate allows all that was taken before. */
+  /** Takes `bytes`, and waits until the rate has allowed all bytes that were taken earlier. */
   async take(bytes: number): Promise<void> {
     const before = this.#takenBytes
     let waitMs = this.#msUntilPaid(before)

@@ -1,7 +1,8 @@
 /**
- * Objects whose directory may lack transactions and producers. Release c701309 could upload a segment from a replica without producer
- * state: the object then has the markers, but its directory lists no aborted and no open transaction, and the last part of the segment
- * lists no producer either. What such a directory lacks is worked out from the object's batches.
+ * Handles objects whose directory may lack transactions and producers. Release c701309 could upload a segment from a
+ * replica without producer state. Such an object has the markers, but its directory lists no aborted and no open
+ * transaction, and the segment's last part lists no producer either. The missing state is derived from the object's
+ * batches.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
@@ -23,11 +24,11 @@ import type { StoreGets } from './store-gets.ts'
 
 type Store = Pick<ObjectStore, 'get'>
 
-/** Of one get, which is then looked through without a pause. */
+/** The size of one GET, which is then scanned without yielding to the event loop. */
 const pieceBytesMax = 2 << 20
 const scansMax = 64
 
-/** The scans of a reader: each runs once, however many fetches wait for it, and goes on when they give up. */
+/** The scans of one reader. Each runs once however many fetches wait for it, and continues after they time out. */
 export class PartScans {
   readonly #gets: StoreGets
   readonly #clock: Clock
@@ -38,7 +39,7 @@ export class PartScans {
     this.#clock = clock
   }
 
-  /** Null where corruption hides the outcome of a transaction. Rejects with OVERLOADED after `waitMs`. */
+  /** Returns null if corruption hides the outcome of a transaction. Rejects with OVERLOADED after `waitMs`. */
   async transactionsOf(part: ArchivedPart, waitMs: number): Promise<SegmentTransactions | null> {
     const scan = this.#scans.get(part.key) ?? this.#begin(part)
     this.#scans.set(part.key, scan)
@@ -60,7 +61,7 @@ export class PartScans {
     }
     try {
       const found = await scanPart({ get }, part)
-      // The corruption may have been that of one response.
+      // Do not cache this result, because only that one response may have been corrupt.
       if (found === null || (found.hasGap === true && !part.hasHoles)) this.#scans.delete(part.key)
       return found
     } catch (error) {
@@ -72,8 +73,8 @@ export class PartScans {
 }
 
 /**
- * The part, with the producers and transactions that its directory may lack. `endedMs`: when its segment ended, if this is the
- * segment's last part; else null.
+ * Returns the part with the producers and transactions that its directory may lack. `endedMs` is the time at which the
+ * segment ended if this is its last part, and null otherwise.
  */
 export async function completePart(
   store: Store,
@@ -93,7 +94,7 @@ export async function completePart(
   return { ...part, producers, aborted, open: found?.open ?? [] }
 }
 
-/** By the offset at which a segment ends: when the next one began. */
+/** Maps each segment's end offset to the time at which the next segment was opened. */
 export const endTimesOf = (chain: readonly Pick<Segment, 'base' | 'createdAtMs'>[]): ReadonlyMap<Offset, number> =>
   new Map(chain.map(({ base, createdAtMs }) => [base, createdAtMs]))
 
@@ -126,7 +127,7 @@ async function scanPart(
   return scan.found
 }
 
-/** Neighbours that one get brings. */
+/** Groups adjacent blocks so that each group is fetched with one GET. */
 export function piecesOf(blocks: readonly PlacedBlock[]): PlacedBlock[][] {
   const pieces: PlacedBlock[][] = []
   for (const block of blocks) {

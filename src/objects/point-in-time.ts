@@ -1,11 +1,13 @@
 /**
- * Copies the objects that a cluster would have left in its store if all its nodes had died at one moment, while it goes on writing and deleting.
+ * Makes a point-in-time copy of a running cluster's object store: the objects that the cluster would have left if all
+ * its nodes had died at one moment. The cluster keeps writing and deleting meanwhile.
  *
  *     choose a moment ──► metadata as of then ──► its journals as of then ──► the objects of its segments ──► one was deleted? a later moment
  *
- * The moment is a whole second of the store's own clock, and has passed before anything is listed. A put that follows from another's
- * acknowledgement begins after that one has ended, so the copy never has an effect without its cause: no marker without its transaction,
- * no committed offset without its record. Objects never change, so a further attempt copies only what is new.
+ * The moment is a whole second on the store's own clock, and has passed before anything is listed. A put that depends
+ * on another put's acknowledgement begins after that one has ended. So the copy never has an effect without its cause:
+ * no marker without its transaction, no committed offset without its record. Objects never change, so a further attempt
+ * copies only new ones.
  */
 import { TidelogError } from '../base/errors.ts'
 import { sideBySide } from '../base/side-by-side.ts'
@@ -32,17 +34,20 @@ import { decodeClusterCopy } from './metadata-snapshot.ts'
 import { foundIn, newestEra } from './store-ownership.ts'
 
 export interface CopyIo {
-  /** It repeats a request where that may help. */
+  /** A store that retries requests when that may help. */
   readonly store: Pick<ObjectStore, 'list' | 'get'>
   readonly clock: Clock
-  /** Called once for an object, for several at a time. Rejects with `STORE_MISSING` for one that is gone. */
+  /**
+   * Copies one object. Called once per object, for several objects concurrently. Rejects with `STORE_MISSING` if the
+   * object is gone.
+   */
   readonly copy: (entry: ObjectEntry) => Promise<void>
 }
 
 export interface PointInTime {
   /** By the store's clock. */
   readonly atMs: number
-  /** Those of the copied objects that belong to it. */
+  /** The copied objects that belong to this point in time. */
   readonly keys: readonly string[]
   /** Objects that the cluster needs and its store lacks. */
   readonly missing: readonly string[]
@@ -63,11 +68,12 @@ export async function copyPointInTime(io: CopyIo, clusterId: ClusterId): Promise
   }
   let goneBefore: readonly string[] = []
   for (let attempts = 0; attempts < attemptsMax; attempts++) {
-    // The moment follows all that was acknowledged, or found missing, before this attempt.
+    // Wait, so that the chosen moment is after everything that was acknowledged or found missing before this attempt.
     await sleep(io.clock, 1.1 * secondMs)
     const found = await attempt(io.store, clusterId, copy).catch(falseIfGone)
     if (found === false) continue
-    // An object is deleted only after the metadata in the store has let it go.
+    // An object is deleted only after the metadata in the store has released it. So one that is missing in two attempts
+    // in a row is really lost.
     const known = new Set(goneBefore)
     if (found.missing.every(key => known.has(key))) return found
     goneBefore = found.missing
@@ -83,7 +89,7 @@ function falseIfGone(error: unknown): false {
   throw error
 }
 
-/** False where the store no longer shows what it had at the chosen moment. */
+/** Returns false if the store no longer shows what it had at the chosen moment. */
 async function attempt(
   store: CopyIo['store'],
   clusterId: ClusterId,
@@ -101,14 +107,14 @@ async function attempt(
   const take = async (key: string, entry: ObjectEntry | null) => {
     ;(entry !== null && (await copy(entry)) ? keys : missing).add(key)
   }
-  // Journals first: their objects are the first to be deleted.
+  // Copy the journals first, because their objects are deleted soonest.
   const first = [...listed.flatMap(({ objects }) => objects), ...then.entries.map(entry => [entry.key, entry] as const)]
   const [now] = await Promise.all([
     metadataAt(store, clusterId, Number.POSITIVE_INFINITY),
     sideBySide(copiesMax, first, ([key, entry]) => take(key, entry)),
   ])
   await takeInventory(store, clusterId, metadata, ({ key }, entry) => take(key, entry))
-  // The first number that a list lacks is the journal's end, unless a trim or a takeover has deleted that object.
+  // The first number that a listing lacks is the journal's end, unless a trim or a takeover has deleted that object.
   const isWhole = listed.every(({ id, unlisted }) => {
     const journal = now?.metadata.journals.records.get(id)
     return unlisted === null || (journal !== undefined && journal.state !== 'taken in' && journal.from <= unlisted)
@@ -116,7 +122,7 @@ async function attempt(
   return isWhole && { atMs, keys: [...keys], missing: [...missing], newestEra: then.newestEra, metadata }
 }
 
-/** Null where a part of it has been deleted. */
+/** Loads the metadata as of `atMs`. Returns null if a part of it has been deleted. */
 async function metadataAt(store: CopyIo['store'], clusterId: ClusterId, atMs: number) {
   const all = await listFolder(store, metadataFolder(clusterId))
   if (foundIn([...all.values()]).copies.length === 0)
@@ -136,7 +142,10 @@ async function metadataAt(store: CopyIo['store'], clusterId: ClusterId, atMs: nu
   return { metadata, entries, newestEra: newestEra(foundIn([...all.values()])) }
 }
 
-/** `unlisted`: the number at which the list ends, unless it ends at a seal or goes on beyond the moment. */
+/**
+ * Lists a journal's objects as of `atMs`. `unlisted` is the first number that the listing lacks, or null if the listing
+ * ends at a seal or continues beyond that moment.
+ */
 async function journalAt(store: CopyIo['store'], clusterId: ClusterId, journal: Journal, atMs: number) {
   const { id, from } = journal
   const [numbered, shared] = await Promise.all([

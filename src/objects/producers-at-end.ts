@@ -1,9 +1,10 @@
 /**
- * What the store knows of a partition's idempotent producers where its records end there: what a restored partition goes on with, so that
- * a batch that is sent once more is not stored once more.
+ * Reconstructs a partition's producer state at the end of its records in the object store. A restored partition
+ * continues from that state, so that a retried batch is not stored twice.
  *
- * The last object of a segment has all of them, each before it those that wrote in it; so it is read from the end backwards. Later batches may
- * be lost with the disk, and so every producer may go on with a gap.
+ * The last object of a segment lists all producers, and each earlier one only those that wrote in it, so objects are
+ * read from the end backwards. Later batches may have been lost with the disk, so every producer may continue with a
+ * sequence gap.
  */
 import type { Offset } from '../base/ids.ts'
 import type { ArchivedRange } from '../chain/segment.ts'
@@ -12,10 +13,16 @@ import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from 
 import { isOfObject } from './directory.ts'
 import type { ObjectPart } from './object-format.ts'
 
-/** A segment of a GiB has sixteen. What lies further back is too old for a retry, and read only for a transaction that began there. */
+/**
+ * A segment of 1 GiB has sixteen objects. Objects beyond this limit are too old for a retry, and are read only for a
+ * transaction that began there.
+ */
 const objectsMax = 32
 
-/** `archive`: the newest first. `isComplete`: nothing was lost behind it, as in a stored partition; then no producer may leave a gap. */
+/**
+ * `archive` is sorted newest first. `isComplete` means that nothing after it was lost, as in a diskless partition; no
+ * producer may then leave a sequence gap.
+ */
 export async function producersAtEnd(
   archive: Iterable<ArchivedRange>,
   end: Offset,
@@ -41,18 +48,19 @@ export async function producersAtEnd(
 }
 
 /**
- * An object within a segment knows a producer by its own batches only: for it a transaction begins with the first of those. Where it has no marker of
- * his, that is the one that was open before; an abort must reach back to its beginning.
+ * An object in the middle of a segment knows a producer only from its own batches, so a transaction seems to begin at
+ * the first of them. If the object has no marker of that producer, it is the transaction that was already open. The
+ * earlier start is kept then, because an abort must cover the whole transaction.
  */
 function goingOn(before: ProducerState | undefined, later: ProducerState): ProducerState {
-  // A marker may state no coordinator. It has no sequence either, and lies before the transaction.
+  // A marker may have no coordinator epoch. It then shows as an unsequenced batch before the transaction's start.
   const isBehindMarker = later.unsequencedEnd > 0 && later.unsequencedEnd <= later.transactionStart
   const hasNoMarker = later.coordinatorEpoch < 0 && !isBehindMarker
   const isSame = hasNoMarker && later.transactionStart >= 0 && before !== undefined && before.transactionStart >= 0
   return isSame ? { ...later, transactionStart: before.transactionStart } : later
 }
 
-/** A damaged object, or one that is gone, is told of when it is read. */
+/** A corrupt or missing object is skipped here. It is reported when its records are read. */
 async function partsOrNone(range: ArchivedRange, partsOf: (range: ArchivedRange) => Promise<readonly ObjectPart[]>) {
   try {
     return await partsOf(range)

@@ -1,29 +1,29 @@
 /**
- * How much is asked of the store at once. Nobody says who reads, so a reader is known by the offset at which the last read ended: who
- * begins there goes on. The first get brings one block, each further one twice as much, up to 8 MiB; all readers share half of the
- * cache evenly.
+ * Sizes the read-ahead from the object store. Reads carry no reader id, so a reader is recognized by offset: a read
+ * that begins where an earlier one ended continues it. A reader's first GET fetches one block, and each further one
+ * twice as much, up to 8 MiB. All readers share half of the cache evenly.
  */
 import type { Offset } from '../base/ids.ts'
 import { type PartitionId, partitionKey } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'
 
 export interface Reader {
-  /** Of the next get; 0 for one block. */
+  /** The size of the next GET; 0 for one block. */
   windowBytes: number
-  /** It looks for what comes behind the object that it reads. */
+  /** True while the reader is prefetching the next object's directory. */
   isLookingOn: boolean
 }
 
 const windowBytesMin = 1 << 20
 const windowBytesMax = 8 << 20
-/** Who has not read for so long is not counted any more. */
+/** A reader that has been idle for this long is forgotten. */
 const readerMs = 60_000
 const readersMax = 1000
 
 export class ReadAhead {
   readonly #clock: Clock
   readonly #sharedBytes: number
-  /** By where they go on; the longest idle first. */
+  /** Keyed by the partition and offset at which each continues. The longest idle comes first. */
   readonly #readers = new Map<string, { readonly reader: Reader; readonly movedMs: number }>()
 
   constructor(clock: Clock, cacheBytes: number) {
@@ -31,7 +31,10 @@ export class ReadAhead {
     this.#sharedBytes = cacheBytes / 2
   }
 
-  /** Null for one who has not ended there: it begins, or jumps. */
+  /**
+   * Returns the reader whose last read ended at `from`. Null if there is none, because the consumer is starting or has
+   * jumped.
+   */
   at(partition: PartitionId, from: Offset): Reader | null {
     return this.#readers.get(placeOf(partition, from))?.reader ?? null
   }
@@ -44,7 +47,7 @@ export class ReadAhead {
     const place = placeOf(partition, to)
     const other = this.#readers.get(place)?.reader
     if (this.at(partition, from) === reader) this.#readers.delete(placeOf(partition, from))
-    // Two that go on from the same place are one.
+    // Two readers that continue from the same offset are merged.
     const ahead = other !== undefined && other.windowBytes > reader.windowBytes ? other : reader
     const movedMs = this.#clock.monotonicMs()
     this.#readers.delete(place)
@@ -55,14 +58,15 @@ export class ReadAhead {
     }
   }
 
-  /** What a get may bring for one reader now, one block at least. */
+  /** The size of this reader's next GET. A GET fetches at least one block regardless. */
   windowOf({ windowBytes }: Reader): number {
     return Math.min(windowBytes, windowBytesMax, this.#share)
   }
 
   /**
-   * Whether the next get is due, where so much is here or on its way: when half a window is left; where there is room, when one and a
-   * half are, so that two are under way for a reader who is faster than the store.
+   * Whether the next GET is due, given `aheadBytes` cached or in flight. It is due when half a window is left. If the
+   * reader's share of the cache allows, it is due at one and a half windows, so that a reader that is faster than the
+   * store has two GETs in flight.
    */
   isDue(reader: Reader, aheadBytes: number): boolean {
     const windowBytes = this.windowOf(reader)
@@ -75,7 +79,7 @@ export class ReadAhead {
     return this.#sharedBytes / Math.max(this.#readers.size, 1)
   }
 
-  /** A get was begun for it. */
+  /** Doubles the reader's window after a GET was started for it. */
   grow(reader: Reader): void {
     reader.windowBytes = Math.min(Math.max(reader.windowBytes * 2, windowBytesMin), windowBytesMax)
   }

@@ -1,4 +1,7 @@
-/** What was found wrong in the store, by its name: believed for a minute, then it is looked at anew. Of very many the oldest go first. */
+/**
+ * Remembers the problems found in the store, by name, for a minute. After that the object is checked again. If there
+ * are very many, the oldest are dropped first.
+ */
 import type { Clock } from '../io/clock.ts'
 
 const believedMs = 60_000

@@ -1,4 +1,4 @@
-/** What a restore works with, and what its steps tell each other. */
+/** The dependencies of a restore, and the types that its steps share. */
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -11,36 +11,42 @@ import type { KnownOutcomes, TransactionOutcomes } from './holes.ts'
 import type { ClusterId, ObjectName } from './keys.ts'
 
 export interface RestoreIo {
-  /** Asks again by itself where that may help. */
+  /** A store that retries requests when that may help. */
   readonly store: Pick<ObjectStore, 'put' | 'get' | 'list'>
-  /** What is at `--journal-store`. */
+  /** The volume mounted at `--journal-store`. */
   readonly volume?: MountedVolume | null
   readonly disk: Disk
   readonly random: Random
   readonly nowMs: number
-  /** Filled with what coordinators of transactions have in the store, where that is needed. Left out: nobody knows how one ended. */
+  /**
+   * Is filled from the transaction coordinators' logs in the store, if needed. If absent, no transaction's outcome is
+   * known.
+   */
   readonly outcomes?: TransactionOutcomes
-  /** Go on where a part of the metadata log is missing. */
+  /** Continue even if a part of the metadata log is missing. */
   readonly acceptDataLoss?: boolean
-  /** The directory is for a node with `--stateless`. Otherwise an ordinary cluster comes back, whatever it was before. */
+  /**
+   * True if the data directory is for a node with `--stateless`. Otherwise an ordinary cluster is restored, whatever it
+   * was before.
+   */
   readonly isStateless?: boolean
   /** Called when the restore has claimed its era. */
   readonly onClaimed?: (era: number) => void
-  /** For people: what could not be used. */
+  /** Warns the operator of data that could not be used. */
   readonly warn: (message: string) => void
 }
 
 export interface Taking extends RestoreIo {
   readonly clusterId: ClusterId
   readonly nextName: () => ObjectName
-  /** With all that the logs of coordinators say. */
+  /** Returns the transaction outcomes from the coordinators' logs. */
   readonly knownOutcomes: () => Promise<KnownOutcomes>
 }
 
-/** Keys of a partition's objects, by where they begin. */
+/** The keys of a partition's objects, by base offset. */
 export type FoundObjects = ReadonlyMap<Offset, readonly string[]>
 
-/** An object that is damaged or gone: a restore goes on without it. */
+/** Whether the error means a corrupt or missing object. A restore continues without such an object. */
 export const isLost = (error: unknown): error is TidelogError =>
   error instanceof TidelogError && ['CORRUPT', 'STORE_MISSING'].includes(error.code)
 

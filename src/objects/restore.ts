@@ -1,11 +1,11 @@
 /**
- * The metadata of a cluster whose disks are lost, made from its newest copy in the store and from what was uploaded after that. What
- * the archive has of a partition without a gap is what comes back of it:
+ * Rebuilds the metadata of a cluster whose disks are lost, from its newest snapshot in the store and from the objects
+ * uploaded after that. Of each partition, the contiguous range that the store has is restored:
  *
  *     keptOf ──► takeIn … takeIn ──► restoredMetadata
  *
- * Nothing is given twice (`cluster/lives.ts`), nor are the incarnations in objects' names. So what an old node still uploads, or what a
- * restore that was given up left, never passes for something of this life.
+ * No id or epoch is ever reused (`cluster/lives.ts`), nor are the incarnations in object names. So objects that an old
+ * node still uploads, or that an abandoned restore left, are never mistaken for objects of the new cluster generation.
  */
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
 import {
@@ -26,30 +26,30 @@ import { Metadata, type Topic } from '../cluster/metadata.ts'
 import type { ObjectRef } from './keys.ts'
 import { type ObjectPart, rangeOf } from './object-format.ts'
 
-/** What the archive has of a partition, from its oldest segment on. */
+/** What the store has of a partition, from its oldest segment on. */
 export interface Kept {
-  /** All ended, the last one where the archive ends. */
+  /** All sealed. The last one ends where the uploaded records end. */
   readonly chain: readonly Segment[]
   /** The next offset. */
   readonly end: Offset
-  /** What the copy of the metadata has from `end` on; of the first the archive has no more. */
+  /** The segments that the metadata snapshot lists from `end` on. The store has no more of the first of them. */
   readonly rest: readonly Segment[]
   readonly logStartOffset: Offset
 }
 
-/** By the copy of the metadata alone. */
+/** What the store has of a partition according to the metadata snapshot alone. */
 export function keptOf({ chain, logStartOffset }: Partition): Kept {
   return goOn({ chain: [], end: chain[0]?.base ?? logStartOffset, rest: chain, logStartOffset })
 }
 
-/** Of a partition whose journal is still to be taken over: all its segments, of which the last may have no end yet. */
+/** For a partition whose journal is still to be taken over: keeps all its segments. The last may still be open. */
 export function keptForTakeover({ chain, logStartOffset }: Partition): Kept {
   const kept = chain.filter(({ state }) => state !== 'deleting').map(withoutCopies)
   const last = kept.at(-1) as Segment
   return { chain: kept, end: last.end ?? last.base, rest: [], logStartOffset }
 }
 
-/** As far as the copy knows the archive. */
+/** Extends the kept range over the segments that the snapshot records as uploaded. */
 function goOn({ chain, end: from, rest, logStartOffset }: Kept): Kept {
   const kept = [...chain]
   let end = from
@@ -72,8 +72,9 @@ export interface Upload {
 }
 
 /**
- * With an object that was uploaded after the copy. Null where it does not go on at the end, or is of a segment that was over by then:
- * an old node may have put it after another restore. `firstNewId`: segments from there on are younger than the copy.
+ * Extends the kept range with an object that was uploaded after the snapshot. Returns null if the object does not
+ * continue at the end, or belongs to a segment that had ended by then; an old node may have uploaded it after another
+ * restore. Segments with an id of `firstNewId` or higher are newer than the snapshot.
  */
 export function takeIn(kept: Kept, { object, part }: Upload, firstNewId: number, nowMs: number): Kept | null {
   const { chain, end, rest } = kept
@@ -90,7 +91,8 @@ export function takeIn(kept: Kept, { object, part }: Upload, firstNewId: number,
     const whole = { ...withoutCopies(next), archive: grown.archive }
     return goOn({ ...kept, chain: [...before, whole], end: part.end, rest: rest.slice(1) })
   }
-  // The copy knows of other records there; and of two lives that wrote there the later one counts.
+  // Reject the object if the snapshot has other records at these offsets. If two cluster generations wrote there, the
+  // later one wins.
   if (
     (next !== undefined && next.end !== null) ||
     part.segmentId < Math.max(firstNewId, last === undefined ? 0 : writtenAs(last))
@@ -107,12 +109,12 @@ function withoutCopies(segment: Segment): Segment {
 
 function cutAt(segment: Segment, end: Offset): Segment {
   const bytes = archivedBytes(segment)
-  // Readers go by it to leave out the empty batches.
+  // Keep the reason `compaction`, because readers use it to skip the empty batches.
   const sealReason = segment.sealReason === 'compaction' ? 'compaction' : 'recovery'
   return { ...withoutCopies(segment), state: 'sealed', end, bytes, checksum: 0, sealReason }
 }
 
-/** The checksum of several parts together is not known; only copies on nodes are compared with it. */
+/** The checksum of a segment with several parts is left unknown. Only replicas on disks are compared with it. */
 function grownBy(segment: Segment, part: ObjectPart, range: ArchivedRange): Segment {
   return {
     ...segment,
@@ -150,16 +152,16 @@ function newSegment({ segmentId, base, leaderEpoch }: ObjectPart, nowMs: number)
 export interface RestoreOptions {
   readonly era: number
   readonly nowMs: number
-  /** The only node that there is. */
+  /** The only node of the restored cluster. */
   readonly nodeId: NodeId
   readonly diskId: DiskId
-  /** Of topics that are not deleted. */
+  /** Called only for topics that are not deleted. */
   readonly kept: (id: PartitionId) => Kept
-  /** What was readable when the copy was made: the offset behind it. */
+  /** The partition's high watermark when the snapshot was taken. */
   readonly highWatermark: (id: PartitionId) => number
 }
 
-/** In records, over all partitions. */
+/** Record counts of one topic, over all its partitions. */
 export interface TopicLoss {
   readonly name: string
   readonly restored: number
@@ -168,16 +170,16 @@ export interface TopicLoss {
 
 export interface RestoredMetadata {
   readonly metadata: Metadata
-  /** Of the node, before its next start. */
+  /** The node's incarnation before its next start. */
   readonly incarnation: number
   readonly topics: readonly TopicLoss[]
 }
 
-/** Of a node before its next start. */
+/** The incarnation that a restored node has before its next start. */
 export const restoredIncarnation = (copy: Metadata, nodeId: NodeId, era: number): number =>
   copy.recordedIncarnation(nodeId) + skippedBetween(copy.era, era)
 
-/** No node but this one, and no copy on any: other nodes come anew, with empty disks. */
+/** Builds metadata with only this node and no replicas on disk. Other nodes join anew, with empty disks. */
 export function restoredMetadata(copy: Metadata, options: RestoreOptions): RestoredMetadata {
   const { era, nowMs, nodeId, diskId, kept, highWatermark } = options
   const epochIn = (newest: number) => leaderEpochInLife(newest, copy.era, era, leastLeaderEpoch(era, nowMs))
@@ -193,7 +195,8 @@ export function restoredMetadata(copy: Metadata, options: RestoreOptions): Resto
   metadata.security.putAll(copy.security)
   metadata.brokerConfigs = copy.brokerConfigs
   for (const [groupId, record] of copy.groupConfigs.records) metadata.groupConfigs.put(groupId, record)
-  // None is open. The records of those that are taken in keep the shared objects that ranges lie in.
+  // No journal is open. The records of journals that were taken in keep the shared objects that segments refer to from
+  // being deleted.
   for (const [id, journal] of copy.journals.records) metadata.journals.records.set(id, journal)
   for (const lost of copy.lostDisks) metadata.lostDisks.add(lost)
   metadata.retiredDisks = copy.retiredDisks
@@ -234,7 +237,7 @@ const unseen = {
   registeredBy: noTopicId,
 } as const
 
-/** Its next segment begins at the end, with a leader epoch that nobody has seen: the controller opens it. */
+/** The controller opens the next segment at the restored end, with a leader epoch that no client has seen. */
 function restoredPartition(
   partition: Partition,
   { chain, logStartOffset }: Kept,
@@ -271,12 +274,15 @@ function lossOf({ name, partitions }: Topic, highWatermark: (index: number) => n
 
 const endOf = ({ chain, logStartOffset }: Partition): number => Math.max(chain.at(-1)?.end ?? 0, logStartOffset)
 
-/** Where a partition ended when it was restored, or where it begins when that is gone by now; null where nothing was. */
+/**
+ * The offset at which a partition ended when it was restored, or its first offset if that part has been deleted since.
+ * Null if the partition was not restored.
+ */
 export function restoredEnd({ restoredFrom, topics }: Metadata, id: PartitionId): Offset | null {
   const partition = restoredFrom === 0 ? undefined : topics.get(id.topicId)?.partitions[id.index]
   if (partition === undefined) return null
   const younger = partition.chain.find(segment => writtenAs(segment) >= restoredFrom)
-  // Nothing is missing of a partition that waits for a takeover, wherever that finds its end.
+  // A partition that waits for a takeover has lost nothing, wherever the takeover finds its end.
   if (younger === undefined && partition.chain.at(-1)?.end === null) return Number.MAX_SAFE_INTEGER as Offset
   return younger?.base ?? (endOf(partition) as Offset)
 }

@@ -1,6 +1,7 @@
 /**
- * The one way in which a store is asked until it answers: the same request with the same bytes, so that one which was done, but not
- * answered, does no harm; after 100 ms, then after twice as long each time, up to 30 s. Whoever asks says how to wait, and when to give up.
+ * The one retry loop for requests to the object store. It repeats the same request with the same bytes, so a request
+ * that succeeded without a response does no harm. The backoff starts at 100 ms and doubles up to 30 s. The caller
+ * decides how to wait and when to give up.
  */
 import { nextBackoffMs } from '../base/backoff.ts'
 import type { TidelogError } from '../base/errors.ts'
@@ -12,7 +13,7 @@ export const waitMsMax = 30_000
 /** The pause before the next attempt. It gives up by rejecting. */
 type Wait = (waitMs: number, error: TidelogError) => Promise<void>
 
-/** What asking again does not change is passed on at once. */
+/** Retries `ask` until it succeeds. Errors that a retry cannot fix are thrown at once. */
 export async function askAgain<T>(ask: () => Promise<T>, wait: Wait): Promise<T> {
   for (let waitMs = firstWaitMs; ; waitMs = nextBackoffMs(waitMs, waitMsMax)) {
     try {
@@ -24,7 +25,7 @@ export async function askAgain<T>(ask: () => Promise<T>, wait: Wait): Promise<T>
   }
 }
 
-/** A view of `store` that repeats each failed request. */
+/** A view of `store` that retries each failed request. */
 export function retryingStore(store: ObjectStore, wait: Wait): ObjectStore {
   return {
     put: (...request) => askAgain(() => store.put(...request), wait),
@@ -35,16 +36,22 @@ export function retryingStore(store: ObjectStore, wait: Wait): ObjectStore {
   }
 }
 
-/** Wrong credentials, or a wrong bucket or folder: a start does not wait for these. */
+/**
+ * Whether the error means wrong credentials, or a wrong bucket or folder. A starting node does not wait for such errors
+ * to clear.
+ */
 export const needsOperator = ({ code }: TidelogError): boolean => code === 'STORE_DENIED' || code === 'STORE_UNFIT'
 
 export type Sleep = (waitMs: number) => Promise<void>
 
-/** Google Cloud Storage and Cloudflare R2 allow one write a second to a key. */
+/** Google Cloud Storage and Cloudflare R2 allow only one write per second to a key. */
 export const keyPauseMs = 1100
 const patientAttemptsMax = 3
 
-/** For checks of a store: one refusal or lost response is no verdict, and a store that stays away does not keep them waiting. */
+/**
+ * Retries a few times, for checks of a store. One refusal or lost response is not conclusive, but a store that stays
+ * unreachable must not block the check.
+ */
 export function patiently<T>(ask: () => Promise<T>, sleep: Sleep): Promise<T> {
   let attempts = 0
   return askAgain(ask, (_, error) =>

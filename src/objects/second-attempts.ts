@@ -1,16 +1,17 @@
 /**
- * For requests that acknowledgements wait for. A connection that a NAT or a load balancer has dropped looks like a slow link, and the client
- * gives up an upload only after minutes. So a request that takes several times as long as the one before is sent again, beside the first:
+ * Hedges the requests that acknowledgements wait for. A connection that a NAT or load balancer has dropped looks like a
+ * slow link, and the store client abandons an upload only after minutes. So a request that takes several times as long
+ * as the previous one is sent again, in parallel with the first attempt:
  *
  *     first   ├──────────────────────────────────────────────►  the first response counts, and cancels the others
  *     second        ├─────────┤
  *     third                   ├─────────────────┤
  *
- * The first attempt is never cut short, and at most one more runs beside it. A slow link therefore carries a request twice at worst, and then
- * its duration is the usual one.
+ * The first attempt is never aborted early, and at most one other runs beside it. At worst, a slow link therefore
+ * carries a request twice, and that duration then becomes the expected one.
  *
- * A put may be done twice, so one that asks for a new object may find its own. Its body must stay unchanged after the response, since not every
- * store can cancel.
+ * A put may be executed twice, so a conditional put may find its own object. Its body must stay unchanged even after
+ * the response, because not every store can cancel a request.
  */
 import { nextBackoffMs } from '../base/backoff.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -18,13 +19,13 @@ import type { Clock, Timer } from '../io/clock.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 
 const usualTimes = 4
-/** Amazon S3 takes longer for fewer than one of a thousand small requests. */
+/** The minimum wait before a second attempt. On Amazon S3, fewer than one in a thousand small requests take longer. */
 const waitMsMin = 1000
-/** The waits between further attempts double up to this, or stay as long as the first. */
+/** The waits between further attempts double up to this limit. A first wait that is already longer stays the same. */
 const laterWaitMsMax = 8000
 /** Below this size a request takes as long as an empty one. */
 const smallBytes = 64 << 10
-/** Until a request of a size has been timed. */
+/** The throughput that is assumed until a request of that size class has been timed. */
 const assumedBytesPerMs = 10_000
 
 export function withSecondAttempts(store: ObjectStore, clock: Clock): ObjectStore {
@@ -44,7 +45,10 @@ export function withSecondAttempts(store: ObjectStore, clock: Clock): ObjectStor
 
 class SecondAttempts {
   readonly #clock: Clock
-  /** The latest request of each operation and size class. Failures count: a slow link may have let both attempts time out. */
+  /**
+   * The size and duration of the latest request of each operation and size class. Failed requests count too, because a
+   * slow link may have made both attempts time out.
+   */
   readonly #latest = new Map<string, { readonly bytes: number; readonly ms: number }>()
 
   constructor(clock: Clock) {
@@ -73,7 +77,7 @@ class SecondAttempts {
       ask(own.signal).then(
         response => end(() => resolve(response)),
         error => {
-          // A store may refuse a later attempt because of the first one.
+          // Ignore most errors of later attempts, because a store may refuse them on account of the first one.
           const isMissing = error instanceof TidelogError && error.code === 'STORE_MISSING'
           if (own === first || isMissing) end(() => reject(error))
         },

@@ -1,8 +1,9 @@
 /**
- * Work that the event loop has to do, and nobody is to wait for. However many have some at the same time, they hold the loop for a moment in all,
- * and a piece more, before everybody else has a turn. They come to it in the order in which they ask.
+ * Time-slices CPU work on the event loop, so that it does not delay other work. All callers together block the loop for
+ * one short slice, plus at most one piece of work, and then yield. They run in the order of their calls.
  *
- * That moment is as long as the others' last turn, within bounds: who has little to do waits little, and who has much does not take all.
+ * A slice is as long as the other work took during the last yield, within limits. Light foreground work thus waits
+ * little, and heavy foreground work does not starve these callers.
  */
 import { type Clock, sleep } from '../io/clock.ts'
 

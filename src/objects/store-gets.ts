@@ -1,8 +1,9 @@
 /**
- * Reads from the store that go on until it answers: a store that is slow, busy or away is asked again and again, for as long as somebody
- * wants the answer. Whoever waits decides for himself how long (`object-reader.ts`).
+ * GETs from the object store with retries. A slow, busy or unreachable store is retried for as long as a reader still
+ * wants the result. Each reader sets its own timeout (`object-reader.ts`).
  *
- * Bounds: so many gets under way, the others wait their turn; the first answer of a store that was away ends the waits of all.
+ * At most `underWayMax` GETs are in flight, and the others queue. The first response after an outage ends the backoff
+ * of all waiting GETs.
  */
 import { TidelogError } from '../base/errors.ts'
 import { type Clock, sleep } from '../io/clock.ts'
@@ -14,20 +15,20 @@ import { askAgain } from './retry.ts'
 export interface Wanted {
   readonly key: string
   readonly range: ObjectRange
-  /** When somebody last asked for it, in monotonic time. */
+  /** When a reader last asked for these bytes, in monotonic time. */
   readonly askedMs: () => number
 }
 
 const underWayMax = 16
 const awayMsMin = 1000
-/** What nobody has asked for in so long is given up. */
+/** A GET that no reader has asked for in this long is abandoned. */
 const wantedMs = 60_000
 
 export class StoreGets {
   readonly counts = { gets: 0, bytes: 0 }
   readonly #store: Pick<ObjectStore, 'get'>
   readonly #clock: Clock
-  /** What comes faster is asked for later. */
+  /** Delays GETs that would exceed the rate limit. */
   readonly #pace: Pace
   readonly #second: SecondGet
   readonly #turns: (() => void)[] = []
@@ -43,17 +44,17 @@ export class StoreGets {
     this.#pace = new Pace(clock, waitMs => sleep(clock, waitMs), bytesPerSecondMax)
   }
 
-  /** For how long the store has answered nothing, though it was asked. */
+  /** For how long requests have been failing without any successful response. */
   get awayMs(): number {
     return this.#awaySinceMs === null ? 0 : this.#clock.monotonicMs() - this.#awaySinceMs
   }
 
-  /** Whether a get would wait for others. */
+  /** Whether a new GET would have to queue. */
   get isBusy(): boolean {
     return this.#underWay >= underWayMax
   }
 
-  /** Rejects with STORE_MISSING, with OVERLOADED where nobody wants it any more, and with CLOSED. */
+  /** Rejects with STORE_MISSING, with OVERLOADED if no reader wants the result any more, or with CLOSED. */
   get(wanted: Wanted): Promise<ObjectBytes> {
     let beganMs = 0
     const ask = () => {
@@ -62,7 +63,7 @@ export class StoreGets {
     }
     return askAgain(ask, async waitMs => {
       this.#awaySinceMs ??= beganMs
-      // Those that failed together do not come back together.
+      // Jitter, so that GETs that failed together do not retry together.
       await this.#pause(waitMs * (0.75 + spreadOf(wanted) / 2))
       if (this.#clock.monotonicMs() - wanted.askedMs() > wantedMs)
         throw new TidelogError('OVERLOADED', 'the object store does not respond, and the read was abandoned')
@@ -76,7 +77,7 @@ export class StoreGets {
   }
 
   async #getOnce({ key, range }: Wanted): Promise<ObjectBytes> {
-    // Who waits is given the place of one that has ended.
+    // A waiting GET inherits the slot of one that has ended, so it does not raise the count.
     if (this.isBusy) await new Promise<void>(resolve => this.#turns.push(resolve))
     else this.#underWay++
     try {
@@ -101,7 +102,8 @@ export class StoreGets {
   }
 
   #answered(): void {
-    // Where it refuses one thing and gives others it was never away, and is not asked for that one all the time.
+    // Wake the other retries only after a real outage. A store that fails one object but serves others must not get a
+    // retry of that object after every response.
     const wasAway = this.awayMs >= awayMsMin
     this.#awaySinceMs = null
     if (wasAway) for (const wake of this.#sleepers) wake()
@@ -121,7 +123,7 @@ export class StoreGets {
   }
 }
 
-/** From 0 to 1, the same for the same place. */
+/** A pseudo-random number from 0 to 1 that depends only on the key and position. */
 function spreadOf({ key, range }: Wanted): number {
   const place = 'from' in range ? range.from : 0
   let sum = place % 1009

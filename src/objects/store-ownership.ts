@@ -1,7 +1,7 @@
 /**
- * What the folder `m/` of a cluster says about a node that uses its store. Each restore, and whoever goes on from an older state of a
- * disk, claims a higher era first. So of several lives of one cluster the store has one that counts, and all others find out that they
- * are not it, without a clock and without a request that has to be atomic.
+ * Decides from a cluster's `m/` folder whether a node may use the object store. Every restore, and every node that
+ * continues from an older state of its disk, first claims a higher era. So among several instances of one cluster,
+ * exactly one owns the store, and all others find out that they are fenced. This needs no clock and no atomic request.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import type { ObjectEntry } from '../io/object-store.ts'
@@ -18,14 +18,14 @@ export interface ClaimKey {
   readonly diskId: DiskId
 }
 
-/** What a list of the folder shows. */
+/** The contents of the `m/` folder, as a listing shows them. */
 export interface Found {
-  /** The oldest first. */
+  /** The metadata snapshots, oldest first. */
   readonly copies: readonly CopyKey[]
   readonly claims: readonly ClaimKey[]
 }
 
-/** Of entries in the order of their keys. Names that are not ours are passed over. */
+/** Parses a listing that is sorted by key. Names that tidelog did not write are skipped. */
 export function foundIn(entries: readonly Pick<ObjectEntry, 'key' | 'size'>[]): Found {
   const copies: CopyKey[] = []
   const claims: ClaimKey[] = []
@@ -37,54 +37,60 @@ export function foundIn(entries: readonly Pick<ObjectEntry, 'key' | 'size'>[]): 
   return { copies, claims }
 }
 
-/** The highest that anybody has begun. */
+/** The highest era that has a snapshot or a claim. */
 export function newestEra({ copies, claims }: Found): number {
   return [...copies, ...claims].reduce((most, { era }) => Math.max(most, era), 0)
 }
 
-/** Somebody else wants this era, or a later one: whoever claimed it gives up. */
+/** Whether a foreign disk has claimed this era or a later one. This node must then give up its own claim. */
 export function isContested({ claims }: Found, era: number, isOurs: (diskId: DiskId) => boolean): boolean {
   return claims.some(claim => claim.era >= era && !isOurs(claim.diskId))
 }
 
-/** Who looks. */
+/** The state of the node that checks its ownership of the store. */
 export interface Own {
   readonly era: number
   readonly nodeId: NodeId
   readonly incarnation: number
-  /** Whether a disk belongs to the cluster as this node knows it. A restore makes it one of a single new disk. */
+  /**
+   * Whether a disk belongs to the cluster, as far as this node knows. After a restore, the cluster has only the one new
+   * disk.
+   */
   readonly isOurs: (diskId: DiskId) => boolean
-  /** It knows everything that its cluster has agreed on: how many commands that is. Null for a follower, who cannot judge. */
+  /**
+   * The number of applied commands, if this node has applied everything that its cluster has committed. Null for a
+   * follower, which cannot know that.
+   */
   readonly applied: number | null
-  /** That was found out in a life before. */
+  /** True if an earlier incarnation found the data directory to be stale. */
   readonly isOlder: boolean
-  /** No copy was made in this life yet. */
+  /** True if this incarnation has not uploaded a snapshot yet. */
   readonly isFirst: boolean
-  /** The metadata names objects. */
+  /** True if the metadata references any objects. */
   readonly hasObjects: boolean
-  /** Its data directory holds nothing that an operator should keep. */
+  /** True if the data directory holds nothing that an operator should keep. */
   readonly isStateless?: boolean
 }
 
 export type Standing =
   | { readonly kind: 'sound' }
-  /** One of its disks has claimed an era, and the metadata does not say so yet. */
+  /** One of this cluster's disks has claimed a new era, which the metadata does not record yet. */
   | { readonly kind: 'claimed'; readonly era: number }
   | Stopped
 
-/** It must not touch the store. */
+/** The node must not use the store. */
 export interface Stopped {
   readonly kind: 'stopped'
-  /** For people, with what to do. */
+  /** The reason and the remedy, worded for the operator. */
   readonly why: string
   readonly isOlder?: boolean
   readonly isEmptied?: boolean
 }
 
-/** Whichever node becomes the controller comes to the same verdict, and keeps it until it is restarted. */
+/** Any node that becomes the controller reaches the same verdict, and keeps it until it is restarted. */
 const onEveryNode = 'in a cluster, restart every node with that flag, one at a time'
 
-/** For a directory that is an older copy of itself, as a backup is. */
+/** The verdict for a stale data directory, such as a backup. */
 export const olderDirectory: Stopped = {
   kind: 'stopped',
   isOlder: true,
@@ -111,7 +117,10 @@ export function standingOf(found: Found, own: Own): Standing {
   return { kind: 'sound' }
 }
 
-/** Of the same era, by a life of this node that its directory does not know, or by a cluster that had agreed on more. */
+/**
+ * Whether a snapshot of the same era is newer than this node's state: it is from an incarnation of this node that the
+ * data directory does not know, or has more applied commands.
+ */
 function isLater(copy: MetadataCopyName, { era, nodeId, incarnation, applied }: Own): boolean {
   if (copy.era !== era) return false
   return (copy.nodeId === nodeId && copy.incarnation >= incarnation) || (applied !== null && copy.applied > applied)

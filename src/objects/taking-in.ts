@@ -1,7 +1,8 @@
 /**
- * What the archive has of every partition: what the copy of the metadata names, and what was uploaded after that.
+ * Determines, for a restore, what the store has of every partition: the objects that the metadata snapshot references,
+ * and those uploaded after it.
  *
- * Uploads do not wait for each other. Where one is missing before others, a hole takes its place (`hole-object.ts`).
+ * Uploads complete in any order. If a segment is missing before later ones, a hole replaces it (`hole-object.ts`).
  */
 import { TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
@@ -19,7 +20,7 @@ import type { ObjectPart } from './object-format.ts'
 import { type Kept, keptForTakeover, keptOf, takeIn } from './restore.ts'
 import { type FoundObjects, isLost, nameOf, type RestoreIo, type Taking } from './restore-io.ts'
 
-/** Partitions whose folders are listed side by side. */
+/** How many partitions' folders are listed concurrently. */
 const concurrency = 16
 
 export async function takeInAll(io: Omit<Taking, 'knownOutcomes'>, state: Metadata): Promise<Map<PartitionKey, Kept>> {
@@ -32,7 +33,8 @@ export async function takeInAll(io: Omit<Taking, 'knownOutcomes'>, state: Metada
     return taking
   }
   let known: Promise<KnownOutcomes> | null = null
-  // Coordinators' logs have no transactions themselves: none of them waits for this.
+  // This cannot deadlock: the coordinators' logs contain no transactions themselves, so none of them waits for the
+  // outcomes.
   const knownOutcomes = () => {
     const logs = ids.filter(({ topicId }) => state.topics.get(topicId)?.name === transactionTopicName)
     known ??= readOutcomes(io, logs, take)
@@ -51,10 +53,12 @@ export async function takeInAll(io: Omit<Taking, 'knownOutcomes'>, state: Metada
   return new Map(await Promise.all(Array.from(all, async ([key, taking]) => [key, await taking] as const)))
 }
 
-/** Of a newer program: a restore without it would lose what it has. */
+/** Whether a newer version wrote the object. A restore that skipped it would lose its records. */
 const isUnknown = (error: unknown): error is TidelogError => error instanceof TidelogError && error.code === 'FORMAT'
 
-/** All of them in one sentence, in the order of partitions, so that who runs the node need not find them one by one. */
+/**
+ * Reports all unreadable objects in one error, in partition order, so that the operator need not find them one by one.
+ */
 function unreadableObjects([first, ...others]: readonly TidelogError[]): TidelogError {
   const { message = '' } = first ?? {}
   const later = [...new Set(others.map(one => one.message))].filter(one => one !== message)
@@ -66,8 +70,9 @@ function unreadableObjects([first, ...others]: readonly TidelogError[]): Tidelog
 const namedMax = 10
 
 /**
- * Uploads do not wait for each other: a segment may be missing where later ones are there, also later ones than the copy knows. It comes back as
- * a hole, which readers are told of, so that what lies behind is not lost with it.
+ * Restores one partition. Uploads complete in any order, so a segment may be missing although later ones exist, even
+ * ones that the snapshot does not know. It is restored as a hole, for which readers get an error, so that the later
+ * records are not lost with it.
  */
 async function takeInOne(io: Taking, state: Metadata, id: PartitionId): Promise<Kept> {
   const partition = state.partition(id)
@@ -93,7 +98,7 @@ async function takeInOne(io: Taking, state: Metadata, id: PartitionId): Promise<
   }
 }
 
-/** The first object behind the end that would be taken in if all before it were there. */
+/** Finds the first object beyond the restored end that would be accepted if all earlier ones existed. */
 async function firstYounger(
   io: Taking,
   { nextSegmentId }: Metadata,
@@ -110,15 +115,15 @@ async function firstYounger(
   return null
 }
 
-/** Stands for segments that began after the copy was made, and of which nothing came. */
+/** A placeholder for segments that were opened after the snapshot and of which nothing was uploaded. */
 function goneBehind({ chain }: Kept, { nextSegmentId }: Metadata): Segment {
   const last = chain.at(-1) as Segment
   return { ...last, id: Math.max(last.id, nextSegmentId) as SegmentId }
 }
 
 /**
- * Nothing is there where the copy says that the log begins: retention has passed that since, and went faster than copies were made. The log
- * begins with the oldest upload that is younger than the copy.
+ * Handles a partition that has no object at the snapshot's log start offset, because retention advanced faster than
+ * snapshots were uploaded. The log then starts at the oldest upload that is newer than the snapshot.
  */
 async function takeInYoungest(io: Taking, state: Metadata, id: PartitionId, { best, objects }: Run): Promise<Kept> {
   const behind = [...objects.keys()].filter(base => base > best.end).sort((a, b) => a - b)
@@ -134,7 +139,7 @@ async function takeInYoungest(io: Taking, state: Metadata, id: PartitionId, { be
   return best
 }
 
-/** Others are of an old node, which may have left many. */
+/** The most base offsets that are tried. Further objects come from an old node, which may have left many. */
 const beginningsMax = 100
 
 interface Run {
@@ -142,13 +147,15 @@ interface Run {
   readonly objects: FoundObjects
 }
 
-/** What goes on at the end without a gap, and all objects behind that. */
+/**
+ * Extends `from` with the objects that continue it without a gap. Also returns the keys of all objects from its end on.
+ */
 async function takeInRun(io: Taking, state: Metadata, id: PartitionId, from: Kept): Promise<Run> {
   const folder = partitionFolder(io.clusterId, id)
   const objects = new Map<Offset, string[]>()
   let kept = from
   let best = kept
-  // Several objects may begin at one offset, where an upload was cut off and done again: the longest counts.
+  // Several objects may begin at the same offset if an upload was interrupted and repeated. The longest wins.
   for await (const { entries } of pagesOf(io.store, folder, `${folder}${String(kept.end).padStart(20, '0')}`)) {
     for (const { key } of entries) {
       const object = parsePartitionKey(key)
@@ -173,7 +180,8 @@ async function takeInObject(
   try {
     const { parts } = await loadDirectory(store, key)
     const [part] = parts
-    // A hole is made anew where it is needed: the records may be there by now.
+    // Ignore holes from an earlier restore, because the records may exist by now. A hole is created again if it is
+    // still needed.
     return part === undefined || part.blocks.length === 0 ? null : takeIn(kept, { object, part }, nextSegmentId, nowMs)
   } catch (error) {
     if (!isLost(error)) throw error

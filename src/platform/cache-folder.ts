@@ -1,6 +1,6 @@
 /**
- * The folder for compiled code: the native add-ons and Node's compile cache. This process runs what it finds there, so it uses the folder
- * only if no other user can write to it or replace it.
+ * The folder for compiled code: the native add-ons and Node's compile cache. This process executes the code that it
+ * finds there, so it uses the folder only if no other user can write to it or replace it.
  */
 import { lstat, mkdir, realpath } from 'node:fs/promises'
 import { homedir } from 'node:os'
@@ -35,14 +35,17 @@ export async function privateFolder(path: string): Promise<string> {
 /** Whether a file or folder belongs to this user, and no other user can write to it. */
 export const isPrivate = ({ uid, mode }: Owned) => uid === process.geteuid?.() && (mode & 0o022) === 0
 
-/** As a real path. */
+/** The real path of `path`, or of its nearest ancestor that exists. */
 function nearestExisting(path: string): Promise<string> {
   return realpath(path).catch(error =>
     path === dirname(path) ? Promise.reject(error) : nearestExisting(dirname(path)),
   )
 }
 
-/** In a sticky folder, such as /tmp, other users can add entries but cannot replace ours. */
+/**
+ * Throws if another user could replace the folder or one of its ancestors. A sticky folder such as /tmp is safe: other
+ * users can add entries there but cannot replace ours.
+ */
 async function mustBeTrusted(folder: string): Promise<void> {
   for (let at = folder; ; at = dirname(at)) {
     const { uid, mode } = await lstat(at)

@@ -1,4 +1,4 @@
-/** The machine's own time. */
+/** The production clock, backed by the machine's time. */
 import type { Clock, Timer } from '../io/clock.ts'
 import { keepAlive, monotonicMs, nowMs, startTimeout, timeoutMsMax } from './real-time.ts'
 
@@ -8,7 +8,9 @@ export const nodeClock: Clock = {
   setTimer: (delayMs, task) => chainTimeouts(startTimeout, delayMs, task),
 }
 
-/** Configs such as `file.delete.delay.ms` may ask for a longer delay than one timeout can have. */
+/**
+ * Chains several timeouts, because configs such as `file.delete.delay.ms` may exceed the longest delay of a single one.
+ */
 export function chainTimeouts(start: Clock['setTimer'], delayMs: number, task: () => void): Timer {
   if (delayMs <= timeoutMsMax) return start(delayMs, task)
   let timer = start(timeoutMsMax, () => {
@@ -17,7 +19,10 @@ export function chainTimeouts(start: Clock['setTimer'], delayMs: number, task: (
   return { cancel: () => timer.cancel() }
 }
 
-/** The clock's timers keep no process alive; one that waits for room on its disk, to start or to stop, must stay. */
+/**
+ * Keeps the process alive while `task` runs. The clock's timers do not, but a process that waits for disk space during
+ * its start or shutdown must not exit.
+ */
 export async function whileAlive<T>(task: () => Promise<T>): Promise<T> {
   const release = keepAlive()
   try {

@@ -1,15 +1,19 @@
 /**
- * Keeps dead buffers from filling a small container. V8 collects them only after 64 MiB or more have gathered in a thread, whatever the limit is.
- * A collection stops its thread for some tens of milliseconds, so none is asked for while the process has room.
+ * Keeps dead buffers from filling a small container. V8 collects them only after 64 MiB or more have accumulated in a
+ * thread, whatever the memory limit. A collection stops its thread for tens of milliseconds, so none is forced while
+ * the process has enough free memory.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** Of the limit: from this resident size on, and for this growth of the thread's buffers and heap. */
+/**
+ * Shares of the memory limit. A collection is forced when the resident size exceeds `crowdedShare`, and the thread's
+ * buffers and heap have grown by `garbageShare`.
+ */
 const crowdedShare = 5 / 8
 const garbageShare = 1 / 32
 
-/** Returns the check for this thread, to be called often. It does nothing without a limit (0). */
+/** Returns the check for this thread, which should be called often. It does nothing if `limitBytes` is 0 (no limit). */
 export function garbageCheck(limitBytes: number): () => void {
   let leastBytes = Number.POSITIVE_INFINITY
   let collect: (() => void) | null = null
@@ -30,7 +34,7 @@ function usedBytes(): number {
   return external + heap
 }
 
-/** Only contexts that are made after the flag have `gc`. */
+/** Only contexts that are created after the flag is set have `gc`. */
 function collector(): () => void {
   setFlagsFromString('--expose-gc')
   return runInNewContext('globalThis.gc') ?? (() => {})

@@ -1,14 +1,14 @@
-/** Lets other work go first. This is tuning, so it never fails. */
+/** Lowers the scheduling priority. This is only tuning, so it never throws. */
 import { constants, getPriority, setPriority } from 'node:os'
 
 /**
- * Raises the nice value by `steps` from what it is, since lowering one takes a right that a broker usually lacks. On Linux that concerns the
- * calling thread, and elsewhere the whole process.
+ * Raises the current nice value by `steps`. The change is relative because lowering a nice value needs a privilege that
+ * a broker usually lacks. On Linux it affects the calling thread, and on other systems the whole process.
  */
 export function lowerPriority(steps: number): void {
   try {
     setPriority(Math.min(getPriority() + steps, constants.priority.PRIORITY_LOW))
   } catch {
-    // A sandbox may refuse the call. The work then runs at the priority that it has.
+    // A sandbox may deny the call. The work then keeps its current priority.
   }
 }

@@ -1,4 +1,4 @@
-/** The machine's own chance, good enough for ids nobody may guess. */
+/** Cryptographically secure randomness, suitable for ids that must be unguessable. */
 import { randomBytes } from 'node:crypto'
 import type { Random } from '../io/random.ts'
 

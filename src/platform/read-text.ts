@@ -1,4 +1,4 @@
-/** Reads a file that people may have written, or passed through an editor. */
+/** Reads a text file that may have been written by hand or saved by an editor. */
 import { readFile } from 'node:fs/promises'
 import { decodeText } from '../base/text-file.ts'
 

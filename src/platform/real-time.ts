@@ -1,6 +1,7 @@
 /**
- * The machine's timers and time, whatever a test runner has put in their place. The real functions are taken when this file loads.
- * If they are fakes by then, each is replaced by something equivalent that no runner fakes. The linter forbids the globals.
+ * Real timers and clocks, even if a test runner has installed fakes. The real functions are captured when this file
+ * loads. Any that are already fake by then are replaced by an equivalent that no test runner fakes. The linter forbids
+ * using the globals directly.
  */
 import { Socket } from 'node:net'
 import perfHooks from 'node:perf_hooks'
@@ -15,19 +16,22 @@ const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate: foun
 const hasTimeouts = !isFake(setTimeout, 'setTimeout') && !isFake(clearTimeout, 'clearTimeout')
 const hasIntervals = !isFake(setInterval, 'setInterval') && !isFake(clearInterval, 'clearInterval')
 
-/** Node takes a longer delay for 1 ms. */
+/** Node treats any longer delay as 1 ms. */
 export const timeoutMsMax = 2 ** 31 - 1
 
-/** A new context has a `Date` of its own. */
+/** If `Date` is fake, uses the real `Date` of a new VM context. */
 export const nowMs: () => number =
   isFake(Date, 'Date') || '_isMockFunction' in Date.now ? runInNewContext('Date.now') : Date.now
 
-/** Fakes hide the method of the prototype behind one of the object. Under Bun the object has the real one. */
+/**
+ * Fake timers shadow the prototype's `now` with a property on the object, so prefer the prototype's. Under Bun the real
+ * method is on the object.
+ */
 export const monotonicMs: () => number = (
   Object.getPrototypeOf(perfHooks.performance).now ?? perfHooks.performance.now
 ).bind(perfHooks.performance)
 
-/** For how long the event loop has been busy. */
+/** The total time that the event loop has been busy. */
 export const loopActiveMs = (): number => perfHooks.performance.eventLoopUtilization().active
 
 export const setImmediate: (task: () => void) => void = isFake(foundImmediate, 'setImmediate')
@@ -38,12 +42,12 @@ export const nextTick: (task: () => void) => void = isFake(process.nextTick, 'ne
   ? queueMicrotask
   : process.nextTick
 
-/** Resolves when the event loop has run what waits for it. */
+/** Resolves after the event loop has run its pending callbacks. */
 export function nextTurn(): Promise<void> {
   return new Promise(resolve => setImmediate(resolve))
 }
 
-/** Runs `task` after at most `timeoutMsMax`. Does not keep the process alive. */
+/** Runs `task` after `delayMs`, which must not exceed `timeoutMsMax`. Does not keep the process alive. */
 export function startTimeout(delayMs: number, task: () => void): Timer {
   if (hasTimeouts) {
     const timeout = setTimeout(task, delayMs).unref()
@@ -65,7 +69,7 @@ export function keepAlive(): () => void {
   return () => port1.close()
 }
 
-/** A wait that keeps the process alive. */
+/** Sleeps, and keeps the process alive meanwhile. */
 export async function pause(delayMs: number): Promise<void> {
   const release = keepAlive()
   await new Promise<void>(resolve => startTimeout(delayMs, resolve))

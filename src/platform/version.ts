@@ -1,8 +1,11 @@
-/** The package that this program is a part of: its folder and its version. */
+/** The folder and the version of tidelog's own npm package. */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-/** This file lies at different depths in the sources and in `dist/`. Node has `findPackageJSON` for this, Bun does not. */
+/**
+ * Searches upwards for `package.json`, because this file is at different depths in the sources and in `dist/`. Node has
+ * `findPackageJSON` for this, but Bun does not.
+ */
 export function packageFolder(): string {
   for (let folder = import.meta.dirname; ; folder = dirname(folder)) {
     if (existsSync(join(folder, 'package.json'))) return folder

@@ -1,6 +1,7 @@
 /**
- * Delivery counts, due times and dead-letter marks. Only offsets that have one take memory: a row of 12 bytes in the typed
- * columns of their page. A heap orders the pages by their earliest due time.
+ * Stores the details of a queue's offsets: delivery counts, due times and dead-letter marks. Only an offset that has
+ * details uses memory: a row of 12 bytes in the typed arrays of its page. A heap orders the pages by their earliest due
+ * time.
  */
 import { lowerBound, none, pageOf, pageSize } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
@@ -10,14 +11,14 @@ export const plain: Details = { deliveryCount: 0, dueMs: 0, dead: null }
 
 export const isPlain = (details: Details): boolean => details.dueMs === 0 && flagsOf(details) === 0
 
-/** In the year 10889. Later times are cut to this one. */
+/** The latest due time, in the year 10889. Later times are clamped to it. */
 export const dueMsMax = 2 ** 48
 export const deliveryCountMax = 0x3fff
 
 const causes = [null, 'rejected', 'deliveryLimit'] as const
 export const flagsMax = deliveryCountMax * 4 + causes.length - 1
 
-/** The delivery count and the mark in 16 bits. */
+/** Packs the delivery count and the dead-letter mark into 16 bits. */
 export const flagsOf = (details: Details): number => details.deliveryCount * 4 + causes.indexOf(details.dead)
 
 export function assignmentOf(from: number, to: number, flags: number, dueMs: number): Assignment {
@@ -40,7 +41,7 @@ export class DetailColumns {
     return this.#memoryBytes
   }
 
-  /** Offsets that have a due time, passed or not. */
+  /** The number of offsets that have a due time, whether or not it has passed. */
   get timedCount(): number {
     return this.#timedCount
   }
@@ -54,7 +55,10 @@ export class DetailColumns {
     return this.#byDueTime.first?.timeMs ?? none
   }
 
-  /** The longest range that begins at `from`, has equal details and ends by `to`. It does not leave the page. */
+  /**
+   * Returns the longest range with equal details that starts at `from` and ends no later than `to`. It never crosses a
+   * page boundary.
+   */
   runAt(from: number, to: number): Assignment {
     const number = pageOf(from)
     const base = number * pageSize
@@ -62,7 +66,7 @@ export class DetailColumns {
     return this.#pages.get(number)?.runAt(from - base, end) ?? assignmentOf(from, base + end, 0, 0)
   }
 
-  /** The runs that make up a range. The details may change between them. */
+  /** Splits a range into runs of offsets with equal details. The caller may change the details during the iteration. */
   *runs(from: number, to: number): Generator<Assignment> {
     for (let at = from; at < to; ) {
       const run = this.runAt(at, to)
@@ -111,14 +115,14 @@ export class DetailColumns {
   }
 
   clear(from: number, to: number): void {
-    // The range may span far more pages than exist.
+    // Iterate over the existing pages if the range spans more page numbers than that.
     if (pageOf(to - 1) - pageOf(from) >= this.#pages.size)
       for (const page of this.#pages.values()) this.#clear(page, from, to)
     else
       for (let number = pageOf(from); number * pageSize < to; number++) this.#clear(this.#pages.get(number), from, to)
   }
 
-  /** In the page with the earliest time, drops the due times that have passed. Returns their offsets. */
+  /** Clears the due times that have passed in the page with the earliest due time. Returns the affected offsets. */
   takeDue(nowMs: number): Range[] {
     const page = this.#byDueTime.first
     if (page === undefined) return []
@@ -129,7 +133,10 @@ export class DetailColumns {
     return due
   }
 
-  /** How many offsets of a page, from `from` on, are due after `nowMs`, and how many are marked dead. */
+  /**
+   * Counts the offsets of a page that are at or above `from` and due after `nowMs`, and all its offsets with a
+   * dead-letter mark.
+   */
   countWaiting(number: number, from: number, nowMs: number): { delayed: number; dead: number } {
     return this.#pages.get(number)?.countWaiting(from, nowMs) ?? { delayed: 0, dead: 0 }
   }
@@ -161,7 +168,7 @@ export class DetailColumns {
 /** The rows of one page, ascending by index. A cleared row stays as zeros until `compact`, so clearing moves nothing. */
 class Columns implements Timed {
   readonly base: number
-  /** At most the earliest due time. */
+  /** A lower bound on the page's earliest due time. */
   timeMs = none
   heapIndex = -1
   usedCount = 0
@@ -209,7 +216,7 @@ class Columns implements Timed {
     }
   }
 
-  /** The range lies behind all rows. */
+  /** Adds rows for a range that must lie above all existing rows. */
   append(from: number, to: number, flags: number, dueMs: number): void {
     const first = this.#length
     if (first + to - from > this.capacity) this.#resize(first + to - from)
@@ -276,7 +283,7 @@ class Columns implements Timed {
     return { delayed, dead: this.deadCount }
   }
 
-  /** Frees memory once three quarters of it are unused. */
+  /** Shrinks the arrays once three quarters of their capacity are unused. */
   compact(): void {
     if (this.capacity <= 16 || this.usedCount * 4 > this.capacity) return
     let kept = 0

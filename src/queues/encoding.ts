@@ -1,6 +1,7 @@
 /**
- * The stored forms of a queue: a change, and a whole state as a head and pages (docs/formats/queue-state.md).
- * A decoder throws FORMAT for an unknown version and CORRUPT for anything else that no encoder writes.
+ * Encodes a queue's state for storage: either one change, or the whole state as a head and pages
+ * (docs/formats/queue-state.md). A decoder throws FORMAT for an unknown version and CORRUPT for any other invalid
+ * input.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -56,7 +57,7 @@ export function encodeState(state: QueueState): Buffer[] {
   return [encodeHead(state), ...state.pageNumbers().map(number => encodePage(state, number))]
 }
 
-/** Refuses a state that lacks a page, because its offsets would count as finished. */
+/** Throws if a page is missing, because its offsets would otherwise count as finished. */
 export function decodeState(parts: readonly Buffer[]): QueueState {
   const steps = decodeStateInSteps(parts)
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
@@ -177,7 +178,10 @@ function readOffsets(reader: WireReader, base: number): Range[] {
   return runs
 }
 
-/** A page may have 16,384 assignments and a state millions, so neither this nor `readAssignments` makes an object for one. */
+/**
+ * A page may have 16,384 assignments and a state millions, so neither this nor `readAssignments` allocates an object
+ * per assignment.
+ */
 function assignmentWriter(writer: WireWriter, start: number): RunVisitor {
   const last = { to: start, dueMs: 0 }
   return (from, to, flags, dueMs) => {
@@ -203,7 +207,7 @@ function readAssignments(reader: WireReader, count: number, within: Range, visit
   }
 }
 
-/** Returns the range's end, from which the next one counts. */
+/** Writes a range relative to `previousEnd`. Returns its end, which is the base for the next range. */
 function writeRange(writer: WireWriter, { from, to }: Range, previousEnd: number): number {
   writer.varlong(from - previousEnd)
   writer.varlong(to - from)

@@ -1,17 +1,17 @@
 /**
- * Order per key: the records of each key form a list, and only the first of a list may be delivered.
- * Nothing here is stored. A new leader reads the keys of the unfinished records again.
+ * Per-key ordering: the records of each key form a list, and only the first record of a list may be delivered. None of
+ * this is persisted. A new leader reads the keys of the unfinished records again.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { murmur2 } from '../base/murmur2.ts'
 import { OffsetSet } from './offset-set.ts'
 
-/** While this many records wait for their key, the queue reads no further. */
+/** The queue stops reading new records while this many are blocked behind an earlier record with the same key. */
 export const blockedMax = 100_000
 
 const entryBytes = 200
 
-/** 53 bits. Keys with equal hashes wait for each other, which costs time but never order. */
+/** A 53-bit hash. Records whose keys collide wait for each other, which adds delay but never breaks the order. */
 export function keyHash(key: Uint8Array): number {
   return (murmur2(key) >>> 0) * 2 ** 21 + (crc32c(key) >>> 11)
 }
@@ -30,7 +30,7 @@ export class KeyOrder {
   readonly listed = new OffsetSet()
   /** Listed offsets that are not the first of their list. */
   readonly blocked = new OffsetSet()
-  /** Listed offsets whose end is durable, and which are yet to be removed. */
+  /** Listed offsets that are durably finished but not yet removed from their list. */
   readonly ended = new OffsetSet()
   readonly #byOffset = new Map<number, Entry>()
   readonly #lastByKey = new Map<number, Entry>()
@@ -51,7 +51,7 @@ export class KeyOrder {
     this.blocked.add(offset, offset + 1)
   }
 
-  /** Returns the offset that has become the first of its list, if any. */
+  /** Removes an offset from its list. Returns the offset that becomes the first of that list, or null if none does. */
   remove(offset: number): number | null {
     const { key, previous, next } = this.#byOffset.get(offset) as Entry
     this.#byOffset.delete(offset)

@@ -1,16 +1,19 @@
-/** The locks of a queue, as ranges: found by offset, by member and by the time at which they end. They are never stored. */
+/**
+ * The acquisition locks of a queue, held as offset ranges and indexed by offset, by member and by expiry time. They are
+ * never persisted.
+ */
 import { OffsetSet } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
 import type { Range } from './types.ts'
 
-/** What the locks of one take share. */
+/** The fields that all locks of one `take` share. */
 export interface Grant {
   readonly lockId: number
   readonly member: string
   readonly lockMs: number | undefined
 }
 
-/** `timeMs` is the lock's end on the monotonic clock. */
+/** `timeMs` is the lock's expiry time on the monotonic clock. */
 export interface Lock extends Timed {
   readonly from: number
   to: number
@@ -19,10 +22,12 @@ export interface Lock extends Timed {
   readonly deliveryCount: number
 }
 
-/** The end of a lock whose member has left. It has no holder any more, and waits only for its turn to be freed. */
+/** The expiry time given to a lock whose member has left. Such a lock has no holder, and only waits to be released. */
 export const abandonedMs = Number.NEGATIVE_INFINITY
 
-/** No lock crosses a multiple of this, which bounds both the search for a lock and the work to end it. */
+/**
+ * No lock crosses a multiple of this offset count. That bounds both the search for a lock and the work to release it.
+ */
 const bucketSize = 1024
 const bucketOf = (offset: number): number => Math.floor(offset / bucketSize)
 const lockBytes = 250
@@ -38,7 +43,7 @@ export class Locks {
     return this.#count * lockBytes + this.offsets.memoryBytes
   }
 
-  /** The lock that ends first. */
+  /** The lock that expires first. */
   get first(): Lock | undefined {
     return this.#byEnd.first
   }
@@ -58,7 +63,7 @@ export class Locks {
     return lock !== undefined && lock.from <= offset ? lock : undefined
   }
 
-  /** The part of the lock at `from` that lies in the range, as a lock of its own. */
+  /** Splits the lock that contains `from` at the bounds of the range, and returns the part inside the range. */
   cut(from: number, to: number): Lock {
     const whole = this.at(from) as Lock
     const lock = whole.from < from ? this.#split(whole, from) : whole
@@ -86,7 +91,7 @@ export class Locks {
     this.#count--
   }
 
-  /** Returns the upper part. */
+  /** Splits a lock at `offset`, and returns the upper part. */
   #split(lock: Lock, offset: number): Lock {
     const { to, grant, deliveryCount, timeMs } = lock
     const upper = { from: offset, to, grant, deliveryCount, timeMs, heapIndex: -1 }

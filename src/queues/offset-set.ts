@@ -1,6 +1,7 @@
 /**
- * A set of offsets in pages of 16,384. A page is a list of runs while that is smaller than a bitmap.
- * Operations cost per page and per run, never per offset; only `add` visits pages that do not exist yet.
+ * A set of offsets, in pages of 16,384. A page is stored as a list of runs (consecutive offsets) while that is smaller
+ * than a bitmap. The cost of an operation depends on the number of pages and runs, never on the number of offsets. Only
+ * `add` visits pages that do not exist yet.
  */
 import type { Range } from './types.ts'
 
@@ -15,7 +16,7 @@ const edgesMax = bitmapBytes / 8
 const pageOverheadBytes = 200
 
 export class OffsetSet {
-  /** Ascending; none is empty. */
+  /** In ascending order. No page is empty. */
   readonly #pages: Page[] = []
   #size = 0
   #memoryBytes = 0
@@ -28,7 +29,7 @@ export class OffsetSet {
     return this.#memoryBytes
   }
 
-  /** The number of each page that has offsets, and how many it has. */
+  /** The page number and the offset count of each non-empty page. */
   get pages(): readonly { readonly number: number; readonly size: number }[] {
     return this.#pages
   }
@@ -48,7 +49,7 @@ export class OffsetSet {
     return none
   }
 
-  /** The first offset at or after `from` that the set lacks, but at most `to`. */
+  /** Returns the first offset at or after `from` that is not in the set, capped at `to`. */
   nextAbsent(from: number, to: number): number {
     let offset = from
     for (let at = this.#indexOf(pageOf(from)); offset < to; at++) {
@@ -61,7 +62,10 @@ export class OffsetSet {
     return Math.min(offset, to)
   }
 
-  /** The runs of the set, cut to the given range. The set may change between them. */
+  /**
+   * Yields the set's runs of consecutive offsets, clipped to the given range. The caller may change the set during the
+   * iteration.
+   */
   *ranges(from: number, to: number): Generator<Range> {
     for (let start = this.next(from); start < to; ) {
       const end = this.nextAbsent(start, to)
@@ -161,7 +165,7 @@ class Page {
     return page
   }
 
-  /** The first index from `from` on that is present (or absent), but at most `to`. */
+  /** Returns the first index at or after `from` whose membership equals `present`, capped at `to`. */
   seek(from: number, to: number, present: boolean): number {
     const bitmap = this.#bitmap
     if (bitmap === null) {
@@ -181,7 +185,7 @@ class Page {
       if (this.#edges.length > edgesMax) this.#toBitmap()
     } else {
       this.size += assignBits(this.#bitmap, from, to, present)
-      // Far enough from `edgesMax` that a page does not change its form back and forth.
+      // The threshold is well below `edgesMax`, so that a page does not flip back and forth between its two forms.
       if (Math.min(this.size, pageSize - this.size) <= edgesMax / 8) this.#toRuns()
     }
   }
@@ -193,7 +197,8 @@ class Page {
     for (let at = first - (first % 2); at < last; at += 2)
       this.size -= Math.min(edges[at + 1] as number, to) - Math.max(edges[at] as number, from)
     if (present) this.size += to - from
-    // An odd position lies inside a run. A new edge is needed where the outside differs from the new inside.
+    // An odd position in `edges` lies inside a run. Each end of the range needs an edge if the membership just outside
+    // it differs from `present`.
     const added: number[] = []
     if ((first % 2 === 1) !== present) added.push(from)
     if ((last % 2 === 1) !== present) added.push(to)
@@ -218,7 +223,7 @@ class Page {
   }
 }
 
-/** Returns by how much the number of set bits has changed. */
+/** Sets or clears a range of bits. Returns the change in the number of set bits. */
 function assignBits(bitmap: Int32Array, from: number, to: number, present: boolean): number {
   let changed = 0
   for (let word = from >>> 5; word * 32 < to; word++) {

@@ -1,13 +1,14 @@
 /**
- * The queue of one group and partition, at the partition's leader. docs/internals/queues.md explains the design.
+ * The queue of one share group and partition, at the partition's leader. The frontier is the first offset that the
+ * queue has not read yet. docs/internals/queues.md explains the design.
  *
  *   frontier ─ read ─▶ delayed or blocked ─▶ ready ─ take ─▶ locked ─ accept ─▶ finished
  *                             ▲                ▲               │                   ▲
  *                             └──── release, or the lock ends ─┤                   │
  *                                                              └─ give up ─▶ dead letter pending
  *
- * The driver reads the partition, sets one timer and writes the changes. After any call it looks at `hasChange`,
- * `nextTickInMs`, `nextRead` and `deadLetters`. A queue that is fenced is dropped, and its locks with it.
+ * The driver reads the partition, sets one timer and persists the changes. After every call it checks `hasChange`,
+ * `nextTickInMs`, `nextRead` and `deadLetters`. A fenced queue is discarded together with its locks.
  */
 import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
@@ -37,12 +38,12 @@ import type {
 } from './types.ts'
 import { Unwritten } from './unwritten.ts'
 
-/** Of each kind of background work, one step does this many ranges, or the rows of `stepPages` pages. */
+/** Limits on each kind of background work in one step: this many ranges, or the rows of `stepPages` pages. */
 const stepRanges = 2048
 const stepPages = 2
-/** A batch's header may claim two billion offsets. One read moves the frontier over this many records at most. */
+/** The most records by which one read advances the frontier. A batch header may claim two billion offsets. */
 const admittedMax = 64 * pageSize
-/** The wall clock may jump, so the wait for a due time is cut into pieces. */
+/** The longest single wait for a due time. The wall clock may jump, so a longer wait is split up. */
 const dueWaitMsMax = 10_000
 
 export class Queue {
@@ -52,19 +53,22 @@ export class Queue {
   #config: QueueConfig
   readonly #unwritten: Unwritten
   readonly #locks = new Locks()
-  /** Unfinished offsets that nothing holds back: no lock, due time, mark or key. */
+  /**
+   * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and are not blocked by
+   * their key.
+   */
   readonly #ready = new OffsetSet()
   /** Offsets whose dead-letter mark is durable. */
   readonly #letters = new OffsetSet()
   #keys: KeyOrder | null = null
-  /** Nothing is read or taken until this version is durable. */
+  /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
   #lastLockId = 0
   #isMemoryFull = false
   #logStart = 0
   /** How far the offsets below `#logStart` have been checked for expiry. */
   #expiredTo = 0
-  /** Offsets that were loaded, or that lost their key, and have not been checked for whether they are ready. */
+  /** Offsets whose readiness is yet to be checked: they were just loaded, or key ordering was turned off. */
   readonly #unsorted = new OffsetSet()
 
   /** `state` is what the coordinator has stored. The queue owns it from now on. */
@@ -80,7 +84,7 @@ export class Queue {
     this.tick()
   }
 
-  /** Locks and due times keep their ends. Pending dead letters stay pending. */
+  /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
   configure(config: QueueConfig): void {
     this.#config = config
     if (config.order === 'key' && this.#keys === null) this.#orderByKey()
@@ -97,11 +101,15 @@ export class Queue {
     this.#keys.unread.addAll(this.#state.unfinished)
     this.#ready.delete(0, none)
     this.#unsorted.delete(0, none)
-    // A record that is finished, but not durably, is in no list and could not hold its key.
+    // Wait until earlier changes are durable. A record that is finished, but not durably, is in no key list, so it
+    // could not block later records with its key.
     this.#requiredVersion = this.version
   }
 
-  /** While the node's queues use too much memory, the frontier stands still. Everything else goes on, and frees memory. */
+  /**
+   * While the node's queues use too much memory, the frontier does not advance. All other work continues, and frees
+   * memory.
+   */
   setMemoryFull(isFull: boolean): void {
     this.#isMemoryFull = isFull
   }
@@ -116,12 +124,18 @@ export class Queue {
     return this.#config.delays || this.#keys !== null
   }
 
-  /** Where to read for a take. Null while a take would get nothing, whatever the partition holds. */
+  /**
+   * The offset that the driver should read for a `take`. Null if a `take` would get nothing, whatever the partition
+   * holds.
+   */
   nextRead(): number | null {
     return this.#lockRoom() > 0 ? (this.firstReady() ?? this.scanFrom()) : null
   }
 
-  /** The next offset that the queue has to see: one whose key is unknown, or the frontier. Null while it stands still. */
+  /**
+   * The next offset that the queue needs to read: one whose key is unknown, or else the frontier. Null while reading is
+   * paused.
+   */
   scanFrom(): number | null {
     if (this.durableVersion < this.#requiredVersion || this.#unsorted.size > 0) return null
     if (this.#keys !== null && this.#keys.blocked.size >= blockedMax) return null
@@ -148,7 +162,10 @@ export class Queue {
     return ranges
   }
 
-  /** Takes note of any read of the partition, however old: finishes offsets without a record, and admits new records. */
+  /**
+   * Processes the result of any read of the partition, even a stale one. Finishes offsets that have no record, and
+   * admits new records.
+   */
   read(read: Read): void {
     for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#state.frontier) }, read.found))
       this.#finishEmpty(gap)
@@ -170,7 +187,10 @@ export class Queue {
       this.#passEmpty(read.to)
   }
 
-  /** Compaction may have removed a record that is locked or has a letter pending. Those end in their own way. */
+  /**
+   * Finishes offsets that have no record, as after compaction. Skips offsets that are locked or have a dead letter
+   * pending, which finish by their usual path.
+   */
   #finishEmpty(gap: Range): void {
     this.#keys?.unread.delete(gap.from, gap.to)
     for (const range of this.#state.unfinished.ranges(gap.from, gap.to))
@@ -200,7 +220,7 @@ export class Queue {
     this.#offerIfFree({ from: offset, to: offset + 1 })
   }
 
-  /** Locks ready records within the given batches. Nothing is written. */
+  /** Acquires and locks ready records within the given batches. This needs no durable write. */
   take(take: Take): Taken | null {
     const grant = { lockId: this.#lastLockId + 1, member: take.member, lockMs: take.lockMs }
     const { acquired, count, alone } = this.#choose(take)
@@ -223,7 +243,7 @@ export class Queue {
       for (at = this.#ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = this.#ready.next(at)) {
         const run = this.#state.details.runAt(at, this.#ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
         const allowed = takeLimit(run.deliveryCount, this.#config.deliveryLimit, countMax)
-        // The record comes first in a later take.
+        // Stop before this often-failed record. It will be the first record of a later, smaller take.
         if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
         limit = Math.min(limit, Math.max(allowed, 1))
         const to = Math.min(run.to, at + limit - count)
@@ -243,7 +263,9 @@ export class Queue {
     return this.durableVersion < this.#requiredVersion ? 0 : this.#config.locksMax - this.#locks.offsets.size
   }
 
-  /** Gives back what a take still holds of `acquired`, when its response was never sent. */
+  /**
+   * Undoes a `take` whose response was never sent, by giving back the records of `acquired` that it still has locked.
+   */
   undoTake({ lockId, acquired }: Pick<Taken, 'lockId' | 'acquired'>): void {
     for (const { from, to } of acquired)
       for (let at = this.#locks.offsets.next(from); at < to; at = this.#locks.offsets.next(at)) {
@@ -269,7 +291,10 @@ export class Queue {
     return { outcome: 'ok', version: mustWait ? this.version : 0 }
   }
 
-  /** Stops at the first offset that the holder lacks, so the length of the range costs nothing. */
+  /**
+   * Whether the holder has locked the whole range. Stops at the first offset that it has not, so a huge range costs
+   * nothing extra.
+   */
   #holds(holder: Holder, { from, to }: Range): boolean {
     for (let at = from; at < to; ) {
       const lock = this.#locks.at(at)
@@ -298,7 +323,10 @@ export class Queue {
     this.#expirePart(lock)
   }
 
-  /** Frees a member's locks without backoff. The deliveries count, because the records may be why the member is gone. */
+  /**
+   * Releases a member's locks without backoff. The deliveries count as failed, because these records may have crashed
+   * the member.
+   */
   releaseMember(member: string): void {
     this.#locks.abandon(member)
     this.#endLocks()
@@ -321,7 +349,7 @@ export class Queue {
     else this.#finish(lock, 'dead')
   }
 
-  /** The letters to append. They are returned again until `deadLettersWritten` names them. */
+  /** The dead letters to append. Each is returned again until its offset is passed to `deadLettersWritten`. */
   deadLetters(countMax: number): DeadLetter[] {
     const letters: DeadLetter[] = []
     for (let at = this.#letters.next(0); at !== none && letters.length < countMax; at = this.#letters.next(at + 1)) {
@@ -335,7 +363,10 @@ export class Queue {
     for (const offset of offsets) if (this.#letters.has(offset)) this.#finish({ from: offset, to: offset + 1 }, 'dead')
   }
 
-  /** Makes finished offsets unfinished again, with no deliveries, and returns how many. Each goes to the end of its key's list. */
+  /**
+   * Makes finished offsets unfinished again with a delivery count of 0, and returns how many. Each goes to the end of
+   * its key's list.
+   */
   retry(offsets: Iterable<number>): number {
     const assigned = this.#state.retryChange(offsets).assigned.filter(({ from }) => from >= this.#logStart)
     for (const { from, to } of assigned) {
@@ -345,12 +376,16 @@ export class Queue {
       else this.#keys?.unread.add(from, to)
       this.#offer(from, to)
     }
-    // A letter can outlive its count: after a reset, or if it was written twice.
+    // Keep the total from going negative. A dead letter is missing from the total if it predates a reset or was written
+    // twice.
     this.#count('dead', -Math.min(assigned.length, this.#state.totals.dead))
     return assigned.length
   }
 
-  /** Retention has deleted the records below `logStart`. Locked ones can still be acknowledged, and pending letters stay. */
+  /**
+   * Called when retention has deleted the records below `logStart`. Locked records can still be acknowledged, and
+   * pending dead letters are kept.
+   */
   expireBelow(logStart: number): void {
     if (logStart <= this.#logStart) return
     this.#logStart = logStart
@@ -362,7 +397,7 @@ export class Queue {
     this.#expire()
   }
 
-  /** Does a bounded part of the work that time has made due. */
+  /** Does a bounded amount of the background work that is due. */
   tick(): void {
     this.#sort()
     this.#expire()
@@ -370,12 +405,15 @@ export class Queue {
     this.#freeKeys()
     const { details } = this.#state
     const nowMs = this.#dueNowMs()
-    // The stored due times stay. They have passed, so they hold nothing back after a reload.
+    // This is not persisted. The stored due times are in the past, so they delay nothing after a reload.
     for (let pages = 0; pages < stepPages && details.earliestDueMs <= nowMs; pages++)
       for (const { from, to } of details.takeDue(nowMs)) this.#offer(from, to)
   }
 
-  /** When to call `tick`. At 0 the driver should let other work run first. */
+  /**
+   * The delay until `tick` should be called, or null if nothing is scheduled. For 0, the driver should still let other
+   * work run first.
+   */
   nextTickInMs(): number | null {
     if (this.#unsorted.size > 0 || this.#expiredTo < this.#logStart || (this.#keys?.ended.size ?? 0) > 0) return 0
     const lockEndMs = this.#locks.first?.timeMs ?? none
@@ -387,7 +425,7 @@ export class Queue {
     return waitMs === none ? null : Math.max(Math.ceil(waitMs), 0)
   }
 
-  /** While the clock cannot be compared with stored times, nothing is due. */
+  /** The current time for comparing with due times. While the clock is not trusted, no record becomes due. */
   #dueNowMs(): number {
     return this.#clock.trust?.() === 'none' ? Number.NEGATIVE_INFINITY : this.#clock.nowMs()
   }
@@ -440,7 +478,7 @@ export class Queue {
     return this.#unwritten.hasChange
   }
 
-  /** Everything that has happened so far is durable once `durableVersion` has reached this. */
+  /** All changes so far are durable once `durableVersion` has reached this value. */
   get version(): number {
     return this.#unwritten.version
   }
@@ -449,7 +487,7 @@ export class Queue {
     return this.#unwritten.durableVersion
   }
 
-  /** The change to write now. There is no other until `written` or `writeFailed`. */
+  /** The next change to persist. Returns null while one is in flight, until `written` or `writeFailed` is called. */
   nextChange(): Change | null {
     return this.#unwritten.next()
   }
@@ -463,7 +501,7 @@ export class Queue {
     const keys = this.#keys
     if (keys === null) return
     for (const range of finished) {
-      // `retry` may have made an offset unfinished again while its end was being written.
+      // `retry` may have made an offset unfinished again while the change that finished it was being written.
       for (const { from, to } of uncovered(range, [...this.#state.unfinished.ranges(range.from, range.to)])) {
         keys.unread.delete(from, to)
         for (const listed of keys.listed.ranges(from, to)) keys.ended.add(listed.from, listed.to)
@@ -498,7 +536,10 @@ export class Queue {
     }
   }
 
-  /** Makes offsets ready unless their key holds them back. They are unfinished and have no lock, due time or mark. */
+  /**
+   * Makes offsets ready unless they are blocked by their key. They must be unfinished and have no lock, due time or
+   * dead-letter mark.
+   */
   #offer(start: number, to: number): void {
     const from = Math.max(start, this.#logStart)
     this.#ready.add(from, to)
@@ -518,7 +559,7 @@ export class Queue {
       yield* this.#state.details.runs(from, to)
   }
 
-  /** Expires what retention deleted of a range while it was locked. */
+  /** Expires the part of a range that retention deleted while the range was locked. */
   #expirePart({ from, to }: Range): void {
     if (from < this.#logStart) this.#finish({ from, to: Math.min(to, this.#logStart) }, 'expired')
   }
@@ -528,7 +569,10 @@ export class Queue {
     this.#unwritten.note(from, to)
   }
 
-  /** The offsets hold their keys until this is durable, so a key that is unknown still has to be read. */
+  /**
+   * Marks offsets as finished. They keep blocking their keys until that is durable, so an unknown key still has to be
+   * read.
+   */
   #finish({ from, to }: Range, total?: 'dead' | 'expired'): void {
     this.#state.finish(from, to)
     this.#ready.delete(from, to)

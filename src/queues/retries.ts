@@ -1,4 +1,4 @@
-/** How a queue treats a record whose deliveries have failed. */
+/** Backoff and take sizes for records whose deliveries have failed. */
 import type { Prng } from '../base/prng.ts'
 import type { QueueConfig } from './types.ts'
 
@@ -6,14 +6,16 @@ import type { QueueConfig } from './types.ts'
 export function backoffMs(deliveryCount: number, config: QueueConfig, prng: Prng): number {
   if (config.backoffMs <= 0) return 0
   const doubled = config.backoffMs * 2 ** (deliveryCount - 1)
-  // At the maximum the jitter lies below it, or records that failed together would stay together.
+  // Near the maximum, start below it to leave space for the jitter. Otherwise records that failed together would all be
+  // redelivered together.
   const shortest = Math.min(doubled, Math.max(config.backoffMsMax / 1.2, config.backoffMs))
   return Math.min(Math.round(shortest * (1 + prng.float() / 5)), config.backoffMsMax)
 }
 
 /**
- * How many records a take may have if one of them has failed `failures` times; 0 for a last attempt, which goes alone.
- * A record that crashes its consumer fails its neighbours too. Smaller takes keep them from dying with it.
+ * The most records that a take may have if one of them has failed `failures` times. Returns 0 for a last attempt, which
+ * is delivered alone. A record that crashes its consumer also fails the other records of its take. Smaller takes keep
+ * those from reaching the delivery limit too.
  */
 export function takeLimit(failures: number, deliveryLimit: number, countMax: number): number {
   if (failures > 0 && failures >= deliveryLimit - 1) return 0

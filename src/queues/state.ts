@@ -1,20 +1,20 @@
 /**
- * The durable state of a queue: a frontier, and the unfinished offsets below it with their details.
- * Every other offset below the frontier is finished. The group coordinator keeps it by applying changes; the partition
- * leader works on a copy that is ahead by what is not yet written.
+ * The durable state of a queue: a frontier (the first offset not yet read), and the unfinished offsets below it with
+ * their details. Every other offset below the frontier is finished. The group coordinator maintains this state by
+ * applying changes. The partition leader has its own instance, which also includes the changes not yet written.
  */
 import { TidelogError } from '../base/errors.ts'
 import { DetailColumns, plain } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import type { Change, Details, Range, Restart, Summary, Totals } from './types.ts'
 
-/** A change that adds more unfinished offsets than this was not made for this state. */
+/** A change that adds more unfinished offsets than this cannot belong to this state. */
 const addedMax = 2 ** 32
 
 export class QueueState {
   frontier: number
   totals: Totals = { dead: 0, expired: 0 }
-  /** The oldest first. No change alters them. */
+  /** Oldest first. Applying a `Change` never alters this list. */
   restarts: readonly Restart[] = []
   readonly unfinished = new OffsetSet()
   /** Only unfinished offsets have details. */
@@ -63,7 +63,10 @@ export class QueueState {
     this.totals = latest(this.totals, change.totals)
   }
 
-  /** After a restore, new records reuse the offsets from the partition's end on. Returns whether the state changed. */
+  /**
+   * Truncates the state to the partition's end offset, because after a restore new records reuse the offsets from there
+   * on. Returns whether the state changed.
+   */
   cutBack(endOffset: number): boolean {
     if (this.frontier <= endOffset) return false
     this.finish(endOffset, this.frontier)
@@ -71,7 +74,10 @@ export class QueueState {
     return true
   }
 
-  /** The change that makes finished offsets unfinished again, with no deliveries. It leaves other offsets alone. */
+  /**
+   * Returns the change that makes finished offsets unfinished again with a delivery count of 0. Offsets that are not
+   * finished are ignored.
+   */
   retryChange(offsets: Iterable<number>): Change {
     const assigned = [...new Set(offsets)]
       .filter(at => Number.isSafeInteger(at) && at >= 0 && at < this.frontier && !this.unfinished.has(at))
@@ -80,7 +86,7 @@ export class QueueState {
     return { frontier: this.frontier, finished: [], assigned, totals: this.totals }
   }
 
-  /** What is known without the leader: locked and blocked records count as ready. */
+  /** A summary from the stored state alone, without the partition leader. Locked and blocked records count as ready. */
   summary(endOffset: number, nowMs: number, logStartOffset = 0): Summary {
     const frontier = Math.max(this.frontier, logStartOffset)
     let ready = Math.max(endOffset - frontier, 0)
@@ -125,7 +131,7 @@ export class QueueState {
   }
 }
 
-/** A retry lowers the count of dead records. */
+/** Merges two totals. `dead` takes the later value instead of the maximum, because a retry lowers it. */
 export function latest(earlier: Totals, later: Totals): Totals {
   return { dead: later.dead, expired: Math.max(earlier.expired, later.expired) }
 }
@@ -134,7 +140,7 @@ export function countOf(ranges: readonly Range[]): number {
   return ranges.reduce((sum, range) => sum + range.to - range.from, 0)
 }
 
-/** The parts of `range` that the ascending `covers` leave free. */
+/** The parts of `range` that are outside all of `covers`, which must be in ascending order. */
 export function uncovered(range: Range, covers: readonly Range[]): Range[] {
   const parts: Range[] = []
   let from = range.from

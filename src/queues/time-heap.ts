@@ -1,4 +1,7 @@
-/** A binary heap by time. Its items know their position, so moving or removing one leaves nothing behind. */
+/**
+ * A binary min-heap ordered by time. Each item stores its position, so it can be moved or removed without leaving a
+ * stale entry.
+ */
 
 export interface Timed {
   timeMs: number

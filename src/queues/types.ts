@@ -6,7 +6,7 @@ export interface Range {
   readonly to: number
 }
 
-/** Why the queue gave a record up: a consumer rejected it, or it reached the delivery limit. */
+/** Why the queue gave up on a record: a consumer rejected it, or it reached the delivery limit. */
 export type DeadCause = 'rejected' | 'deliveryLimit'
 
 /** What is stored about an unfinished record. */
@@ -21,23 +21,26 @@ export interface Details {
 
 export type Assignment = Range & Details
 
-/** The queue was created or reset with this owner epoch, and has delivered every record from `start` on anew. */
+/**
+ * Records that the queue was created or reset under this owner epoch. From then on it delivers every record from
+ * `start` again.
+ */
 export interface Restart {
   readonly ownerEpoch: number
   readonly start: number
 }
 
-/** Counters since the queue began. They never fall. */
+/** Counters since the queue began. They never decrease, except that a retry lowers `dead`. */
 export interface Totals {
-  /** Records that were given up, with or without a dead letter, and not retried since. */
+  /** Records that the queue gave up on, with or without a dead letter, and that were not retried since. */
   readonly dead: number
   /** Records that retention deleted before they were finished. */
   readonly expired: number
 }
 
 /**
- * A step of the durable state. Applying it twice in a row equals applying it once.
- * Both lists ascend, lie below `frontier` and have no offset in common.
+ * An update to the durable state. Applying it twice in a row equals applying it once. Both lists ascend, lie below
+ * `frontier` and have no offset in common.
  */
 export interface Change {
   /** The frontier rises to this offset. The offsets that it passes become unfinished, except those in `finished`. */
@@ -60,11 +63,11 @@ export interface QueueConfig {
   readonly order: 'none' | 'key'
   /** Whether the topic's records may have a delay header. */
   readonly delays: boolean
-  /** Whether a record that is given up gets a dead letter. */
+  /** Whether the queue writes a dead letter for a record that it gives up on. */
   readonly deadLetters: boolean
 }
 
-/** Records that a read found: a batch that was not opened, or one record of an opened batch. */
+/** Records that a read found: a whole batch if its records were not decoded, or else a single record. */
 export interface Found extends Range {
   /** From the delay header, in ms since 1970. */
   readonly dueMs?: number
@@ -72,9 +75,12 @@ export interface Found extends Range {
   readonly key?: number | null
 }
 
-/** What a read of the partition covered. Offsets in it that are not in `found` (markers, aborted, compacted) hold no record. */
+/**
+ * The offset range that a read of the partition covered. Offsets in it that are not in `found` have no deliverable
+ * record (transaction markers, aborted or compacted records).
+ */
 export interface Read extends Range {
-  /** Ascending. May reach beyond the read at both ends. */
+  /** In ascending order. May extend beyond the read's range at both ends. */
   readonly found: readonly Found[]
   /** Whether `found` has the records' due times and keys. Required while `Queue.opensBatches` is true. */
   readonly opened: boolean
@@ -86,7 +92,10 @@ export interface Take {
   readonly countMax: number
   /** The batches that the driver can send, ascending. Only offsets within them are locked. */
   readonly batches: readonly Range[]
-  /** True: the batch in which `countMax` is reached is taken to its end. False: Kafka's `record_limit`. */
+  /**
+   * If true, the batch in which `countMax` is reached is acquired to its end. False corresponds to Kafka's
+   * `record_limit` mode.
+   */
   readonly wholeBatches: boolean
   /** Replaces the configured lock duration, also for renewals. */
   readonly lockMs?: number
@@ -98,16 +107,22 @@ export interface Acquired extends Range {
 }
 
 export interface Taken {
-  /** Names this take in receipts. Unique within one `Queue` object, so a receipt also needs the owner epoch. */
+  /**
+   * Identifies this take in receipts. It is unique only within one `Queue` object, so a receipt also needs the owner
+   * epoch.
+   */
   readonly lockId: number
   /** Ascending, without overlap. */
   readonly acquired: readonly Acquired[]
   readonly count: number
-  /** The take is a record's last attempt. The driver should add no records of other partitions to the response. */
+  /**
+   * True if the take is a record's last delivery attempt. The driver should then add no records of other partitions to
+   * the response.
+   */
   readonly alone: boolean
 }
 
-/** Who acknowledges: a member of a share group, or the holder of a receipt. */
+/** The sender of an acknowledgement: a member of a share group, or the holder of a receipt. */
 export type Holder = { readonly member: string } | { readonly lockId: number }
 
 /** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
@@ -115,7 +130,7 @@ export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' 
 
 export interface Acknowledgement extends Range {
   readonly type: AcknowledgeType
-  /** With `release`: replaces the backoff. */
+  /** For `release`: a delay to use instead of the backoff. */
   readonly delayMs?: number
 }
 
@@ -130,9 +145,9 @@ export interface DeadLetter {
   readonly cause: DeadCause
 }
 
-/** Counts of records. Each unfinished record is in exactly one of the first five. */
+/** Record counts. Each unfinished record is counted in exactly one of the first five fields. */
 export interface Summary extends Totals {
-  /** Includes the offsets from the frontier to the partition's end, which nobody has read yet. */
+  /** Includes the offsets from the frontier to the partition's end, which the queue has not read yet. */
   readonly ready: number
   readonly locked: number
   readonly delayed: number
@@ -144,6 +159,6 @@ export interface Summary extends Totals {
   /** The first unfinished offset, or the frontier: Kafka's share-partition start offset. */
   readonly startOffset: number
   readonly frontier: number
-  /** The record whose timestamp gives the oldest age: the first one that is ready or locked. */
+  /** The first offset that is ready or locked. Its record's timestamp gives the age of the oldest record. */
   readonly oldestOffset: number | null
 }

@@ -1,9 +1,10 @@
 /**
- * What the leader's copy of the state has that the coordinator's lacks, and the changes that carry it there.
+ * Tracks the queue state that the partition leader has not yet written to the coordinator, and builds the changes that
+ * write it.
  *
- * A *version* is everything that had happened when its first change was made. It is written in one or more changes of
- * bounded size, in offset order. Each change reads the state as it is then, so an offset that changed often is written once.
- * A change never moves the frontier past an offset without carrying that offset's details.
+ * A *version* covers all updates up to the moment when its first change is built. It is written as one or more changes
+ * of bounded size, in offset order. Each change reads the current state, so an offset that was updated many times is
+ * written once. A change never moves the frontier past an offset without including that offset's details.
  */
 import { invariant } from '../base/invariant.ts'
 import { isPlain } from './details.ts'
@@ -17,7 +18,10 @@ const rowsMax = 32_768
 
 export class Unwritten {
   readonly #state: QueueState
-  /** Offsets that changed since the last version began. Those from `#frontier` on need no entry: the next version passes them. */
+  /**
+   * Offsets that changed since the last version began. Offsets at or above `#frontier` need no entry, because the next
+   * version covers them when it advances the frontier.
+   */
   #changed = new OffsetSet()
   #isChanged = false
   /** The frontier of the last version that began. */
@@ -61,7 +65,7 @@ export class Unwritten {
   next(): Change | null {
     if (!this.hasChange) return null
     this.#isInFlight = true
-    // A failed write may have been applied. Sending the same change again is right in both cases.
+    // A failed write may still have been applied. Resending the same change is correct either way.
     this.#unconfirmed ??= this.#make()
     return this.#unconfirmed
   }
@@ -104,7 +108,10 @@ export class Unwritten {
     this.#begunVersion++
   }
 
-  /** Adds the state of a range to a change, as far as the bounds allow. Returns the offset that it reached. */
+  /**
+   * Adds the state of a range to a change, until the change reaches its size limits. Returns the offset that it
+   * reached.
+   */
   #describe(parts: Parts, from: number, to: number, withPlain: boolean): number {
     const { unfinished, details } = this.#state
     let at = from

@@ -1,10 +1,11 @@
 /**
- * The Raft core: `step(raft, event)` advances one member by one event and says what is to be done. No clock, no I/O, no
- * chance: those are the driver's, and `events.ts` says how it deals with what comes out.
+ * The Raft core: `step(raft, event)` advances one member by one event and returns the effects to perform. The core has
+ * no clock, I/O or randomness. The driver provides those, and `events.ts` describes its contract.
  *
- * Where to read on: `election.ts` (who leads), `replication.ts` and `follower.ts` (the two ends of the log),
- * `progress.ts` (what a leader knows of a follower), `reads.ts`, `membership.ts`, `snapshot-sender.ts` and
- * `snapshot-receiver.ts`, `turn.ts` (what must be durable before what), `generations.ts` (going on after a loss).
+ * See also `election.ts` (elections), `replication.ts` and `follower.ts` (log replication at the leader and the
+ * follower), `progress.ts` (the leader's view of a follower), `reads.ts`, `membership.ts`, `snapshot-sender.ts` and
+ * `snapshot-receiver.ts`, `turn.ts` (ordering of writes and messages), and `generations.ts` (recovery after losing the
+ * majority).
  */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
@@ -47,7 +48,7 @@ import { finishTurn, settleWrites, startTurn, type Turn } from './turn.ts'
 
 export { membershipOf, type Raft } from './state.ts'
 
-/** A member as it stands after a start: a follower of nobody, with what its disk has. */
+/** Creates a member's state at startup from its durable state. It starts as a follower with no known leader. */
 export function createRaft({ self, settings, electionTicks, restored, initialMembership }: RaftOptions): Raft {
   const { hardState, snapshot, entries } = restored
   const snapshotIndex = snapshot?.index ?? (0 as LogIndex)
@@ -93,7 +94,7 @@ export function createRaft({ self, settings, electionTicks, restored, initialMem
   return raft
 }
 
-/** Advances the state by one event; the effects are performed in order. */
+/** Advances the state by one event. The driver must perform the returned effects in order. */
 export function step(raft: Raft, event: RaftEvent): Effect[] {
   const { term, role, leader, commit } = raft
   const membership = membershipOf(raft)
@@ -166,7 +167,8 @@ function tickLeader(turn: Turn) {
 }
 
 /**
- * Whether a majority was heard since the last check. A leader without one may have been replaced, and must not go on.
+ * Whether the leader has heard from a majority since the last check. If not, it may have been replaced and must step
+ * down.
  */
 function isQuorumActive(raft: Raft): boolean {
   const { followers } = raft.leading
@@ -182,7 +184,10 @@ function onPersisted(turn: Turn, write: number): void {
   advanceCommit(turn)
 }
 
-/** A leader that is out of reach has had its least timeout: others may ask for votes, and this member asks soon. */
+/**
+ * Handles a broken connection. If it led to the leader, treats the minimum election timeout as elapsed: this member
+ * then responds to vote requests, and soon campaigns itself.
+ */
 function onUnreachable(raft: Raft, nodeId: NodeId): void {
   const progress = raft.leading.followers.get(nodeId)
   if (progress !== undefined) disconnected(progress)
@@ -190,7 +195,7 @@ function onUnreachable(raft: Raft, nodeId: NodeId): void {
   raft.electionElapsed = Math.max(raft.electionElapsed, raft.settings.electionTicks)
 }
 
-/** A message is for this node with this disk, or it is for somebody else. */
+/** Ignores a message unless it is addressed to this node id with this disk id. */
 function onMessage(turn: Turn, message: Message) {
   const { self } = turn.raft
   if (!isSound(message) || !isSameMember(message.to, self) || message.from.nodeId === self.nodeId) return
@@ -238,7 +243,10 @@ type Reply = Exclude<
   { readonly type: 'preVote' | 'vote' | 'append' | 'heartbeat' | 'snapshotChunk' | 'timeoutNow' }
 >
 
-/** Only members' answers count, and only in the term in which they were asked. A stranger's raise no term either. */
+/**
+ * Handles a response. It counts only if it comes from a member and belongs to the term of its request. A response from
+ * a non-member does not raise the term either.
+ */
 function onReply(turn: Turn, message: Reply) {
   const { raft } = turn
   const membership: Membership = membershipOf(raft)
@@ -257,7 +265,7 @@ function onReply(turn: Turn, message: Reply) {
 }
 
 function onFollowers(turn: Turn, message: Exclude<Reply, { readonly type: 'preVoteReply' | 'voteReply' }>) {
-  // Whoever does not lead has no followers.
+  // `followers` is empty unless this member is the leader.
   const progress = turn.raft.leading.followers.get(message.from.nodeId)
   if (progress === undefined) return
   progress.isActive = true
@@ -291,7 +299,7 @@ export function commitOf(raft: Raft): LogIndex {
   return raft.commit
 }
 
-/** What the state machine says it has applied. */
+/** The highest index that the state machine has reported as applied. */
 export function appliedOf(raft: Raft): LogIndex {
   return raft.applied
 }

@@ -1,7 +1,7 @@
 /**
- * Members that applied the same entries must have the same state. The leader sends the checksum of a state with its
- * heartbeats; a follower compares when it has applied as much. A difference means a fault of the program or of memory:
- * the follower stops.
+ * Detects diverged state machines. Members that applied the same entries must have the same state. The leader sends a
+ * checksum of its state in heartbeats, and a follower compares it once it has applied the same index. A mismatch means
+ * a bug or a memory fault, and the follower stops.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -9,7 +9,7 @@ import type { AppliedChecksum } from './messages.ts'
 import type { Raft } from './state.ts'
 import type { Turn } from './turn.ts'
 
-/** How many of the newest states a member can be compared at. */
+/** How many recent checksums a member keeps for comparison. */
 const checksumsMax = 16
 
 export function newestChecksum(raft: Raft): AppliedChecksum | null {
@@ -31,7 +31,10 @@ export function onApplied(turn: Turn, index: LogIndex, checksum: number | null):
   }
 }
 
-/** What the leader has applied. One that is ahead of this member waits for it; a newer one does not push it out. */
+/**
+ * Compares the leader's checksum, or keeps it until this member has applied its index. A newer checksum does not
+ * replace one that is still waiting.
+ */
 export function onLeadersChecksum(turn: Turn, theirs: AppliedChecksum): void {
   const { raft } = turn
   if (theirs.index <= raft.applied) compare(turn, theirs)

@@ -1,9 +1,10 @@
 /**
- * How a member comes to lead: the timer runs out, others say that they would vote for it, the term is raised, they do
- * vote.
+ * Leader election with pre-vote. When its election timer expires, a member asks whether the others would vote for it.
+ * Only then does it raise its term and request real votes.
  *
- * Nobody is disturbed by one who cannot win: a pre-vote changes nothing at anyone, and those who hear a leader do not
- * even answer. So a member that was cut off, or removed, cannot depose a leader that the others hear.
+ * A member that cannot win causes no disruption. A pre-vote changes no state at the receiver, and members in contact
+ * with a leader do not even respond. So a partitioned or removed member cannot depose a leader that the others can
+ * reach.
  */
 import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -20,9 +21,10 @@ import { send, sendAfterTerm, type Turn } from './turn.ts'
 const nothing = Buffer.alloc(0)
 
 /**
- * Only voters campaign: a new node, a learner and a removed member wait to be told. One whose removal may not be
- * committed yet is still needed: its log may be the only one with that entry, so that nobody else can win, and then it
- * must bring the others to it. It does not count itself.
+ * Only voters campaign. A new node, a learner and a removed member wait for a leader to contact them.
+ *
+ * A voter whose removal may not be committed yet also campaigns. Its log may be the only one with the removal entry, so
+ * that no other member can win, and it must then replicate that entry. It does not count its own vote.
  */
 export function mayCampaign(raft: Raft): boolean {
   const { index, membership } = raft.memberships.at(-1)!
@@ -31,11 +33,11 @@ export function mayCampaign(raft: Raft): boolean {
   return index > raft.commit && before !== undefined && isVoter(before.membership, raft.self)
 }
 
-/** Asks whether an election could be won. */
+/** Starts a pre-vote, which tests whether this member could win an election. */
 export function preCampaign(turn: Turn): void {
   const { raft } = turn
   resetElectionTimer(raft)
-  // Who leads, or whether anybody does, is not known any more, to one without a vote either.
+  // After the timeout the leader is unknown. This also applies to members that may not campaign.
   raft.leader = null
   if (!mayCampaign(raft)) return
   raft.role = 'preCandidate'
@@ -72,7 +74,10 @@ function waitsForAll(raft: Raft): boolean {
   return raft.unanimousTicks > 0 && otherVoters(raft).some(({ nodeId }) => raft.votes.get(nodeId) !== true)
 }
 
-/** Raises the term and asks for votes, once the own vote is durable; the own vote counts from then on, too. */
+/**
+ * Raises the term and requests votes. The requests are sent, and the member's own vote counts, only once that vote is
+ * durable.
+ */
 export function campaign(turn: Turn, isTransfer: boolean): void {
   const { raft } = turn
   invariant(mayCampaign(raft), 'only a voter campaigns')
@@ -104,8 +109,8 @@ export function onVote(turn: Turn, message: Vote): void {
 }
 
 /**
- * One vote per term, for one node with one disk. Whether this member is a voter is the candidate's to judge: it may
- * know more.
+ * A member casts one vote per term, for one node id and disk id. It does not check whether it is a voter itself. The
+ * candidate decides that, because it may know a newer membership.
  */
 function isVoteFreeFor(raft: Raft, candidate: Member): boolean {
   if (raft.votedFor === null) return raft.leader === null
@@ -123,7 +128,7 @@ export function onVoteReply(turn: Turn, { from, isGranted }: VoteReply): void {
   countVotes(turn)
 }
 
-/** The disk has caught up: a candidate's own vote counts once it cannot be forgotten. */
+/** Called when writes become durable. A candidate counts its own vote only once that vote is durable. */
 export function countOwnVote(turn: Turn): void {
   const { raft } = turn
   if (raft.role !== 'candidate' || raft.writes.durable < raft.writes.hardStateWrite) return
@@ -138,8 +143,8 @@ function countVotes(turn: Turn): void {
 }
 
 /**
- * The no-op that begins the term brings the older entries with it: only an entry of its own term tells a leader what is
- * committed.
+ * The new leader appends a no-op, whose commit also commits the older entries. A leader can advance the commit index
+ * only through an entry of its own term.
  */
 function becomeLeader(turn: Turn): void {
   const { raft } = turn

@@ -1,6 +1,6 @@
 /**
- * The follower's side of the log: it takes what its leader has, cuts off what its leader does not have, and
- * acknowledges what is on its disk.
+ * Log replication at the follower. It appends the leader's entries, truncates entries that the leader does not have,
+ * and acknowledges entries once they are durable.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { onLeadersChecksum } from './divergence.ts'
@@ -14,10 +14,11 @@ import { entryTypes, type RaftEntry } from './storage.ts'
 import { appendEntry, sendAfterLog, sendAfterTerm, type Turn, truncateLog } from './turn.ts'
 
 /**
- * A message of one who leads. False when it leads no more: then it is told the newer term, also so that a member whose
- * term has run ahead, and whom nobody answers while they hear this leader, is taken back in.
+ * Accepts the sender of a leader's message as the current leader. Returns false for a stale leader, which is sent the
+ * newer term. That reply also lets a member whose term ran ahead rejoin, since the others ignore its vote requests
+ * while they hear from their leader.
  *
- * Who sent it need not be a member known here: a new learner knows nobody, and a log that lags does not name the newest
+ * The sender need not be in the local membership: a new learner knows no members, and a lagging log lacks the newest
  * ones.
  */
 export function followsLeader(turn: Turn, message: Append | Heartbeat | SnapshotChunk | TimeoutNow): boolean {
@@ -38,7 +39,8 @@ export function onAppend(turn: Turn, message: Append) {
   const { raft } = turn
   const { previousIndex, previousTerm, entries } = message
   const last = (previousIndex + entries.length) as LogIndex
-  // What is committed here is the leader's too; the append may reach back to where this log is compacted.
+  // Committed entries are known to match the leader's, so skip the check for them. The append may reach back into the
+  // compacted part of this log.
   if (last <= raft.commit) return acknowledge(turn, message, raft.commit)
   if (previousIndex >= raft.commit && !hasEntry(raft.log, previousIndex, previousTerm)) return reject(turn, message)
   const first = entries.findIndex(({ index, term }) => index > raft.commit && !hasEntry(raft.log, index, term))
@@ -48,7 +50,8 @@ export function onAppend(turn: Turn, message: Append) {
 }
 
 /**
- * The first of them is not in the log; whatever the log has in its place, and behind that, the leader does not have.
+ * Appends entries, the first of which is not in the log. Any local entries from its index on conflict with the
+ * leader's, and are truncated.
  */
 function takeEntries(turn: Turn, entries: readonly RaftEntry[]): void {
   const { raft } = turn
@@ -64,7 +67,7 @@ function takeEntries(turn: Turn, entries: readonly RaftEntry[]): void {
   }
 }
 
-/** What was accepted here at `from` or behind it will not be handed out as that. */
+/** Reports local proposals at or after `from` as dropped, because their entries will not be applied here. */
 export function dropProposals(turn: Turn, from: LogIndex): void {
   for (const [index, token] of turn.raft.proposals) {
     if (index < from) continue
@@ -77,7 +80,7 @@ export function advanceTo(raft: Raft, commit: LogIndex): void {
   if (commit > raft.commit) raft.commit = commit
 }
 
-/** This log is the leader's up to `index`. The word goes out when that is durable. */
+/** Acknowledges that this log matches the leader's up to `index`. The ack is sent once those entries are durable. */
 export function acknowledge(turn: Turn, { from: to, term }: Append | SnapshotChunk, index: LogIndex): void {
   sendAfterLog(turn, { type: 'appendAck', from: turn.raft.self, to, term, index })
 }

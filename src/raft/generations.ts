@@ -1,10 +1,11 @@
 /**
- * A group that goes on without the majority that it had, or from backups, breaks Raft's rule that committed entries stay. It skips to
- * the next generation of terms first, so that no entry or message of the abandoned history can pass for one of the new history:
+ * Disaster recovery for Raft. A group that continues without its former majority, or from backups, breaks Raft's
+ * guarantee that committed entries are never lost. It first skips to the next generation (a large block of terms), so
+ * that no entry or message of the abandoned history can be mistaken for one of the new history:
  *
  *     takeOver    one survivor makes itself the only voter, and commits its whole log
- *     restored    every member that was restored from a backup skips by itself; an ordinary election follows
- *     forget      a restored member whose committed entries are not the leader's drops its log and starts like a new member
+ *     restored    each member restored from a backup skips independently; a normal election follows
+ *     forget      a restored member whose committed entries differ from the leader's drops its log and starts as a new member
  */
 import { crc32c } from '../base/crc32c.ts'
 import type { LogIndex, Term } from '../base/ids.ts'
@@ -21,7 +22,10 @@ import type { Raft } from './state.ts'
 import { entryTypes } from './storage.ts'
 import { appendEntry, saveSnapshot, type Turn } from './turn.ts'
 
-/** More elections than any group holds. Kafka's DescribeQuorum reports the term as an int32, which has room for 214 generations. */
+/**
+ * More than the number of elections that any group will hold. Kafka's DescribeQuorum reports the term as an int32,
+ * which allows 214 generations.
+ */
 const termsPerGeneration = 10_000_000
 
 export const generationOf = (term: number): number => Math.floor(term / termsPerGeneration)
@@ -29,8 +33,8 @@ export const generationOf = (term: number): number => Math.floor(term / termsPer
 const firstTermAfter = (term: number) => ((generationOf(term) + 1) * termsPerGeneration) as Term
 
 /**
- * The command comes before the membership: a crash may keep only the first of the two entries, and the group must not go on without
- * the command.
+ * The command is appended before the membership. A crash may preserve only the first of the two entries, and the group
+ * must not continue without the command.
  */
 export function onTakeOver(turn: Turn, { command, membership }: Extract<RaftEvent, { type: 'takeOver' }>): void {
   const { raft } = turn
@@ -43,14 +47,17 @@ export function onTakeOver(turn: Turn, { command, membership }: Extract<RaftEven
   campaign(turn, false)
 }
 
-/** For `ticks` this member campaigns only if every voter agrees, so that the newest backup wins when all start in that time. */
+/**
+ * For the next `ticks` ticks, this member campaigns only if every voter grants its pre-vote. The newest backup
+ * therefore wins if all members start within that time.
+ */
 export function onRestored(turn: Turn, ticks: number): void {
   const { raft } = turn
   becomeFollower(turn, Math.max(raft.term, firstTermAfter(lastTerm(raft.log))) as Term, null)
   raft.unanimousTicks = ticks
 }
 
-/** `data`: the state before the first entry. Term and vote stay. */
+/** Discards the log and the membership, but keeps the term and the vote. `data` is the state before the first entry. */
 export function onForget(turn: Turn, data: Buffer): void {
   const { raft } = turn
   const [index, term] = [0 as LogIndex, 0 as Term]
@@ -64,12 +71,15 @@ export function onForget(turn: Turn, data: Buffer): void {
   saveSnapshot(turn, { index, term, membership: [], data, checksum: crc32c(data) }, true)
 }
 
-/** Such a message gets no response: the sender would learn the new term, and could win an election with a higher one. */
+/**
+ * Whether the message is from an older generation. It then gets no response: the sender would learn the new term, and
+ * could win an election with a higher one.
+ */
 export function isOfAbandonedHistory(raft: Raft, { term }: Message): boolean {
   return generationOf(term) < generationOf(lastTerm(raft.log))
 }
 
-/** Whether a leader of a later generation has another entry where this member has a committed one. */
+/** Whether a leader of a later generation has a different entry at an index that this member has committed. */
 export function contradictsCommitted(raft: Raft, message: Message): boolean {
   if (message.term < raft.term || (message.type !== 'append' && message.type !== 'snapshotChunk')) return false
   const { log, commit } = raft
@@ -77,7 +87,7 @@ export function contradictsCommitted(raft: Raft, message: Message): boolean {
   const differs = ({ index, term }: { readonly index: LogIndex; readonly term: Term }) => {
     if (index > commit) return false
     const own = termAt(log, index)
-    // Terms do not fall along a log, so that also tells of entries that the snapshot stands for.
+    // Terms never decrease along a log, so a compacted entry cannot have had a term above `beforeTerm`.
     return own === null ? term > log.beforeTerm : term !== own
   }
   if (message.type === 'snapshotChunk') return differs({ index: message.index, term: message.indexTerm })

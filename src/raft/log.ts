@@ -1,11 +1,13 @@
 /**
- * A member's log in memory, and how much of it is on its disk. Metadata is small: what is not compacted is held whole.
+ * A member's Raft log in memory, and how much of it is durable. Metadata is small, so all uncompacted entries are kept
+ * in memory.
  *
  *     beforeIndex       durable        lastIndex
  *          │ first … ────── │ ── being written ── │
  *
- * Entries up to `beforeIndex` have made way for the snapshot. Whatever is not durable may be gone after a crash, so it
- * is neither applied nor acknowledged, not even to this member itself when it leads.
+ * Entries up to `beforeIndex` have been compacted into the snapshot. An entry that is not durable may be lost in a
+ * crash, so it is neither applied nor acknowledged. A leader does not count its own entries towards a commit until they
+ * are durable either.
  */
 import type { LogIndex, Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -16,19 +18,22 @@ export interface Log {
   beforeIndex: LogIndex
   beforeTerm: Term
   readonly entries: RaftEntry[]
-  /** Every entry up to here is on this disk as it stands above. */
+  /** Every entry up to this index is on disk, and equals the entry in memory. */
   durable: LogIndex
-  /** Writes of entries that are under way, oldest first. */
+  /** Entry writes in flight, oldest first. */
   readonly writing: WritingEntries[]
 }
 
-/** When `write` is durable, so is the log up to `proves`: its last entry, or less when it was cut off meanwhile. */
+/**
+ * Once `write` is durable, the log is durable up to `proves`. That is the write's last entry, or a lower index if the
+ * log was truncated meanwhile.
+ */
 interface WritingEntries {
   readonly write: Write
   proves: LogIndex
 }
 
-/** What an entry costs besides its data, so that empty ones are bounded too. */
+/** The size charged for an entry in addition to its data, so that byte limits also bound empty entries. */
 const entryOverheadBytes = 32
 
 export function entryBytes(entry: RaftEntry): number {
@@ -55,7 +60,7 @@ export function lastTerm(log: Log): Term {
   return log.entries.at(-1)?.term ?? log.beforeTerm
 }
 
-/** The term of the entry at `index`; null where it is compacted away or not there yet. */
+/** The term of the entry at `index`. Null if that entry is compacted or beyond the end of the log. */
 export function termAt(log: Log, index: LogIndex): Term | null {
   if (index === log.beforeIndex) return log.beforeTerm
   return entryAt(log, index)?.term ?? null
@@ -65,18 +70,21 @@ export function entryAt(log: Log, index: LogIndex): RaftEntry | null {
   return log.entries[index - log.beforeIndex - 1] ?? null
 }
 
-/** Whether the log has this entry, so that by log matching it has all before it. */
+/** Whether the log has this entry. If so, all earlier entries match too, by Raft's log matching property. */
 export function hasEntry(log: Log, index: LogIndex, term: Term): boolean {
   return termAt(log, index) === term
 }
 
-/** Whether one who ends at `index` and `term` has everything that could be committed here: the rule of a vote. */
+/**
+ * Raft's election restriction: whether a candidate's log, which ends at `index` and `term`, is at least as up to date
+ * as this one.
+ */
 export function isUpToDate(log: Log, index: LogIndex, term: Term): boolean {
   const ours = lastTerm(log)
   return term > ours || (term === ours && index >= lastIndex(log))
 }
 
-/** The entries from `from` on, as many as fit; one at least. */
+/** Returns the entries starting at `from` that fit into `bytesMax`, but at least one. */
 export function entriesFrom(log: Log, from: LogIndex, bytesMax: number): RaftEntry[] {
   invariant(from > log.beforeIndex, 'compacted entries are not read')
   const start = from - log.beforeIndex - 1
@@ -97,9 +105,11 @@ export function entriesBetween(log: Log, after: LogIndex, through: LogIndex): Ra
 }
 
 /**
- * Cuts off everything from `from` on, which the leader does not have. Writes that are still under way prove no more
- * than what is left: one that becomes durable after the cut may hold an entry of the same index and term that has been
- * cut off and come back since, and that the disk loses with the next write.
+ * Removes the entries from `from` on, which the leader does not have.
+ *
+ * Writes in flight now prove durability only for the remaining entries. Such a write may hold an entry that is
+ * truncated and later appended again with the same index and term. That entry is not durable yet, because the next
+ * write truncates it on disk.
  */
 export function truncate(log: Log, from: LogIndex): void {
   invariant(from > log.beforeIndex, 'what a snapshot stands for is never cut off')
@@ -115,12 +125,12 @@ export function append(log: Log, entry: RaftEntry): void {
   log.entries.push(entry)
 }
 
-/** The log up to its end goes to the disk with `write`. */
+/** Records that `write` persists the log up to its current end. */
 export function startWrite(log: Log, write: Write): void {
   log.writing.push({ write, proves: lastIndex(log) })
 }
 
-/** All writes up to `write` are on the disk. */
+/** Records that all writes up to `write` are durable. */
 export function finishWrites(log: Log, write: Write): void {
   while (log.writing.length > 0 && log.writing[0]!.write <= write) {
     const { proves } = log.writing.shift()!
@@ -128,7 +138,7 @@ export function finishWrites(log: Log, write: Write): void {
   }
 }
 
-/** Entries up to `index` make way; what is durable stays durable. */
+/** Discards the entries up to `index`, which must be durable. Leaves `durable` unchanged. */
 export function compact(log: Log, index: LogIndex): void {
   if (index <= log.beforeIndex) return
   const term = termAt(log, index)
@@ -138,10 +148,7 @@ export function compact(log: Log, index: LogIndex): void {
   log.beforeTerm = term
 }
 
-/**
- * The log becomes what a snapshot from the leader stands for, and nothing behind it. None of it is durable before that
- * write.
- */
+/** Replaces the whole log with a snapshot from the leader. Nothing counts as durable until that snapshot is written. */
 export function replace(log: Log, index: LogIndex, term: Term): void {
   log.entries.length = 0
   log.writing.length = 0
@@ -151,9 +158,9 @@ export function replace(log: Log, index: LogIndex, term: Term): void {
 }
 
 /**
- * The last place at or below `index` where this log can agree with one that has an entry of `term` there: terms never
- * fall along a log, so entries of higher terms cannot agree. Lets a leader pass over a whole term of disagreement at
- * once.
+ * Returns the highest index at or below `index` where this log could match a log that has `term` at `index`. Terms
+ * never decrease along a log, so entries with higher terms cannot match. This lets a leader skip a whole conflicting
+ * term at once.
  */
 export function lastPossibleMatch(log: Log, index: LogIndex, term: Term): LogIndex {
   let at = Math.min(index, lastIndex(log))

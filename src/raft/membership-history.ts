@@ -1,5 +1,6 @@
 /**
- * The memberships along the log. The last one holds, committed or not; when the log is cut, what it said is undone.
+ * The history of memberships in the log. The latest one is in effect, whether or not it is committed. Truncating its
+ * entry undoes it.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { lastIndex } from './log.ts'
@@ -7,34 +8,40 @@ import { isSameMember, type Membership } from './membership.ts'
 import { freshProgress } from './progress.ts'
 import { membershipOf, type Raft } from './state.ts'
 
-/** The entry at `index` names the members from now on. */
+/** Records the membership in the entry at `index`, which takes effect at once. */
 export function noteMembership(raft: Raft, index: LogIndex, membership: Membership): void {
   raft.memberships.push({ index, membership })
   if (raft.role === 'leader') followMembership(raft)
 }
 
-/** The log is cut from `from` on. The first one stays always: it is committed, or the initial one. */
+/**
+ * Drops the memberships at or after `from` when the log is truncated. The oldest membership always stays: it is
+ * committed, or is the initial one.
+ */
 export function forgetMemberships(raft: Raft, from: LogIndex): void {
   while (raft.memberships.length > 1 && raft.memberships.at(-1)!.index >= from) raft.memberships.pop()
 }
 
-/** A snapshot stands for everything before it. */
+/** Replaces the whole history with the membership of a snapshot. */
 export function restartMemberships(raft: Raft, index: LogIndex, membership: Membership): void {
   raft.memberships.length = 0
   raft.memberships.push({ index, membership })
 }
 
-/** The members that held right after `index`; nothing older than the last snapshot is known. */
+/** The membership in effect right after `index`. Memberships from before the last snapshot are not known. */
 export function membershipAfter(raft: Raft, index: LogIndex): Membership {
   return raft.memberships.findLast(at => at.index <= index)!.membership
 }
 
-/** The log is compacted up to `index`: memberships that were superseded by then are not asked for any more. */
+/** Drops the memberships that were superseded by `index`, up to which the log has been compacted. */
 export function compactMemberships(raft: Raft, index: LogIndex): void {
   while (raft.memberships.length > 1 && raft.memberships[1]!.index <= index) raft.memberships.shift()
 }
 
-/** A leader follows exactly the other members; one with another disk is another one, of which nothing is known. */
+/**
+ * Makes the leader track the progress of exactly the other members. A node with a different disk id is a different
+ * member, and starts with no known progress.
+ */
 export function followMembership(raft: Raft): void {
   const { followers } = raft.leading
   const others = membershipOf(raft).filter(seat => !isSameMember(seat, raft.self))

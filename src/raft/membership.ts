@@ -1,10 +1,10 @@
 /**
- * Who belongs to the group, and how that changes: one member at a time, so that any majority of the old members and any
- * of the new ones share a voter. A change holds from when it is in the log, committed or not, and is undone with its
- * entry.
+ * The membership of the Raft group. It changes one member at a time, so any majority of the old members shares a voter
+ * with any majority of the new ones. A change takes effect when it is appended to the log, before it commits, and is
+ * undone if its entry is truncated.
  *
- * A member is a node with a disk. A node that lost its disk has forgotten its votes and its acks, so with another disk
- * it is another member: a stranger until it is added.
+ * A member is identified by node id and disk id. A node that lost its disk has forgotten its votes and acks. With a new
+ * disk it is therefore a different member, outside the group until it is added.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { array, int8, int32, message, string, struct } from '../wire/messages/schema.ts'
@@ -16,12 +16,15 @@ export interface Member {
   readonly diskId: DiskId
 }
 
-/** A learner gets the log and counts for nothing; it can become a voter when it has caught up. */
+/**
+ * A member and its role. A learner receives the log but does not count towards any majority. It can become a voter once
+ * it has caught up.
+ */
 export interface Seat extends Member {
   readonly role: 'voter' | 'learner'
 }
 
-/** By node id, each node at most once. */
+/** Sorted by node id, with each node at most once. */
 export type Membership = readonly Seat[]
 
 export type MembershipChange =
@@ -34,7 +37,7 @@ export function isSameMember(a: Member, b: Member): boolean {
   return a.nodeId === b.nodeId && a.diskId === b.diskId
 }
 
-/** The seat of exactly this member: a node with another disk has none. */
+/** Returns the member's entry in the membership, or null if none has both its node id and its disk id. */
 export function seatOf(membership: Membership, member: Member): Seat | null {
   return membership.find(seat => isSameMember(seat, member)) ?? null
 }
@@ -43,7 +46,7 @@ export function isVoter(membership: Membership, member: Member): boolean {
   return seatOf(membership, member)?.role === 'voter'
 }
 
-/** How many voters decide. */
+/** The number of voters that form a majority. */
 export function majorityOf(membership: Membership): number {
   let voters = 0
   for (const seat of membership) if (seat.role === 'voter') voters++
@@ -51,8 +54,8 @@ export function majorityOf(membership: Membership): number {
 }
 
 /**
- * The largest number that a majority of the voters has reached, 0 without voters: what is committed, from what each
- * has; which round is confirmed, from what each has answered.
+ * The highest value that a majority of the voters has reached, or 0 if there are no voters. Gives the commit index from
+ * the voters' match indexes, and the confirmed heartbeat round from the rounds that they acknowledged.
  */
 export function reachedByMajority(membership: Membership, reachedBy: (voter: Seat) => number): number {
   const reached: number[] = []
@@ -62,7 +65,7 @@ export function reachedByMajority(membership: Membership, reachedBy: (voter: Sea
   return reached[majorityOf(membership) - 1]!
 }
 
-/** Whether the votes decide an election, and how. */
+/** The outcome of an election, given the votes so far. */
 export function tally(membership: Membership, votes: ReadonlyMap<NodeId, boolean>): 'won' | 'lost' | 'open' {
   let [granted, refused, voters] = [0, 0, 0]
   for (const { role, nodeId } of membership) {
@@ -77,7 +80,7 @@ export function tally(membership: Membership, votes: ReadonlyMap<NodeId, boolean
   return refused > voters - majority ? 'lost' : 'open'
 }
 
-/** The members after a change; null when the change makes no sense. */
+/** Returns the membership after a change, or null if the change is invalid. */
 export function changed(membership: Membership, { kind, member }: MembershipChange): Membership | null {
   const seat = seatOf(membership, member)
   switch (kind) {
@@ -104,7 +107,7 @@ const membershipTable = message({
   name: 'RaftMembership',
   ...onDisk,
   versions: [0, 0],
-  /** Of a seat: 0 learner, 1 voter. */
+  /** `role` is 0 for a learner and 1 for a voter. */
   body: { seats: array(struct({ nodeId: int32, diskId: string, role: int8 })) },
 })
 
@@ -113,7 +116,7 @@ export function encodeMembership(membership: Membership): Buffer {
   return encodeRecord(membershipTable, { seats })
 }
 
-/** Throws `ProtocolError` for what no encoder wrote. */
+/** Throws `ProtocolError` for malformed input. */
 export function decodeMembership(body: Buffer): Membership {
   const { seats } = decodeRecord(membershipTable, body)
   const membership = seats.map(({ nodeId, diskId, role }): Seat => {
@@ -124,7 +127,7 @@ export function decodeMembership(body: Buffer): Membership {
   return membership
 }
 
-/** By node id, each node once. */
+/** Whether the membership is sorted by node id, without duplicates. */
 export function isOrdered(membership: Membership): boolean {
   return membership.every((seat, i) => i === 0 || membership[i - 1]!.nodeId < seat.nodeId)
 }

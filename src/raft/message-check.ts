@@ -1,6 +1,6 @@
 /**
- * What a message must be before the core looks at it: numbers that count something, entries that follow each other,
- * members that can be read. Whoever sends anything else is ignored; no message makes the core throw.
+ * Validates a Raft message before the core handles it: counters are non-negative integers, entries are consecutive, and
+ * memberships can be decoded. The core ignores any other message, so no message can make it throw.
  */
 import { decodeMembership, isOrdered, type Member, type Membership } from './membership.ts'
 import type { Append, Message, SnapshotChunk } from './messages.ts'
@@ -35,7 +35,7 @@ export function isSound(message: Message): boolean {
   }
 }
 
-/** Far more than will ever be counted, and room to count on from there. */
+/** Far above any real term or index, and low enough that incrementing it stays exact. */
 const countMax = 2 ** 48
 
 function isCount(value: number): boolean {
@@ -82,7 +82,7 @@ function isSoundChunk(chunk: SnapshotChunk): boolean {
   return indexTerm <= term && position + data.length <= bytesTotal && isUsable(membership)
 }
 
-/** A group has a voter, and each node once. */
+/** A valid membership has at least one voter, and lists each node once. */
 function isUsable(membership: Membership): boolean {
   return membership.every(isMember) && isOrdered(membership) && membership.some(({ role }) => role === 'voter')
 }

@@ -1,6 +1,6 @@
 /**
- * Raft's messages as bytes (docs/formats/peer.md). What was read has the right form; whether it makes sense is judged by the core
- * (`message-check.ts`).
+ * The wire encoding of Raft messages (docs/formats/peer.md). Decoding checks only the format. The core validates the
+ * values (`message-check.ts`).
  */
 import type { DiskId, LogIndex, NodeId, Term } from '../base/ids.ts'
 import { betweenNodes, type Kinds, kind, UnionCodec } from '../wire/kinds.ts'

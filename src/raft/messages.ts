@@ -1,6 +1,6 @@
 /**
- * What members of a Raft group say to each other. A union says which fields a kind of message has, and no more. Cluster
- * and incarnation are settled by the peers' handshake, before a message reaches the core.
+ * The messages between the members of a Raft group, as a union in which each kind has exactly its own fields. The peer
+ * handshake checks the cluster and the incarnation before a message reaches the core.
  */
 import type { LogIndex, Term } from '../base/ids.ts'
 import type { Member, Membership } from './membership.ts'
@@ -9,7 +9,7 @@ import type { RaftEntry } from './storage.ts'
 interface Envelope {
   readonly from: Member
   readonly to: Member
-  /** The sender's; but of a pre-vote and of a granted pre-vote the term that the candidate would have. */
+  /** The sender's term. In a pre-vote request and a granted pre-vote, the term that the candidate would campaign in. */
   readonly term: Term
 }
 
@@ -19,7 +19,10 @@ export interface AppliedChecksum {
   readonly checksum: number
 }
 
-/** Would you vote for me? Asked before the term is raised, so that one who cannot win disturbs nobody. */
+/**
+ * Asks whether the receiver would vote for the sender. It is sent before the term is raised, so a member that cannot
+ * win causes no disruption.
+ */
 export interface PreVote extends Envelope {
   readonly type: 'preVote'
   readonly lastIndex: LogIndex
@@ -35,7 +38,7 @@ export interface Vote extends Envelope {
   readonly type: 'vote'
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
-  /** The leader asked for this campaign, so that hearing a leader is no reason to ignore it. */
+  /** True if the leader requested this election. The receiver then votes even if it is in contact with a leader. */
   readonly isTransfer: boolean
 }
 
@@ -46,35 +49,39 @@ export interface VoteReply extends Envelope {
 
 export interface Append extends Envelope {
   readonly type: 'append'
-  /** The entry before the first one; the follower must have it. */
+  /** The index of the entry that precedes `entries`. The follower must have it. */
   readonly previousIndex: LogIndex
   readonly previousTerm: Term
   readonly entries: readonly RaftEntry[]
   readonly commit: LogIndex
 }
 
-/** The follower's log is durable, and the leader's, up to `index`. */
+/** The follower's log matches the leader's and is durable up to `index`. */
 export interface AppendAck extends Envelope {
   readonly type: 'appendAck'
   readonly index: LogIndex
 }
 
-/** The follower has no entry `previousIndex` of that term. */
+/** The follower has no entry at `previousIndex` with the expected term. */
 export interface AppendReject extends Envelope {
   readonly type: 'appendReject'
   readonly previousIndex: LogIndex
-  /** The last place at which its log can agree with the leader's, and the term of its entry there. */
+  /** The highest index at which the follower's log could match the leader's, and the term of its entry there. */
   readonly hintIndex: LogIndex
   readonly hintTerm: Term
 }
 
 /**
- * I lead. Never carries a commit beyond what the follower has acknowledged, as there is no previous entry to compare.
+ * The leader's heartbeat. `commit` never exceeds the index that the follower has acknowledged, because a heartbeat has
+ * no previous entry for the consistency check.
  */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat'
   readonly commit: LogIndex
-  /** Counts the leader's rounds; an ack tells that it led at least until the round began (for reads). */
+  /**
+   * The number of the leader's heartbeat round. An ack confirms that the sender was still leader when the round began,
+   * which linearizable reads rely on.
+   */
   readonly round: number
   readonly applied: AppliedChecksum | null
 }
@@ -85,24 +92,25 @@ export interface HeartbeatAck extends Envelope {
 }
 
 /**
- * A piece of the snapshot at `index`. The pieces come in order; one that is not the next is answered with the wanted
- * position.
+ * A chunk of the snapshot at `index`. Chunks are sent in order. The follower responds to an out-of-order chunk with the
+ * position that it needs.
  */
 export interface SnapshotChunk extends Envelope {
   readonly type: 'snapshotChunk'
   readonly index: LogIndex
   readonly indexTerm: Term
   readonly membership: Membership
-  /** Where `data` begins, of `bytesTotal`. */
+  /** The byte position of `data` within the snapshot's `bytesTotal` bytes. */
   readonly position: number
   readonly bytesTotal: number
-  /** Of the whole. */
+  /** The checksum of the whole snapshot. */
   readonly checksum: number
   readonly data: Buffer
 }
 
 /**
- * The follower has the snapshot at `index` up to `position`. When it is installed and durable an `appendAck` says so.
+ * The follower has received the snapshot at `index` up to byte `position`. Once the snapshot is installed and durable,
+ * it sends an `appendAck` instead.
  */
 export interface SnapshotAck extends Envelope {
   readonly type: 'snapshotAck'
@@ -110,7 +118,7 @@ export interface SnapshotAck extends Envelope {
   readonly position: number
 }
 
-/** Campaign at once, the leader hands over to you. */
+/** Tells the target of a leadership transfer to start an election immediately. */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow'
 }

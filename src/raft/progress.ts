@@ -1,19 +1,19 @@
 /**
- * What a leader knows of one follower, and how fast it may send to it. All transitions between the states are here.
+ * The leader's view of one follower, and the flow control towards it. All state transitions are in this file.
  *
- *     probe      → replicate   an ack: so far the logs agree
+ *     probe      → replicate   an ack: the logs match up to that index
  *     replicate  → probe       a reject, or a broken connection: appends were lost
- *     any        → snapshot    the entry before `next` is compacted away
- *     snapshot   → replicate   an ack of the snapshot's index or more
+ *     any        → snapshot    the entry before `next` is compacted
+ *     snapshot   → replicate   an ack of the snapshot's index or higher
  *
- * Always: match < next, and match never goes back, as it is durable at the follower.
+ * Invariants: `match < next`, and `match` never decreases, because those entries are durable at the follower.
  *
- * - probe: where the logs part is not known. `next` is a guess; one append at a time, until an ack or a heartbeat's
- *   ack.
- * - replicate: the logs agree up to `next - 1`, unless appends were lost. `next` runs ahead of the acks; what is
- *   between is `inflight`, bounded by messages and bytes.
- * - snapshot: the entry before `next` is compacted away. Nothing is appended; chunks go one at a time, each on the
- *   ack of the one before. `transfer` is not null exactly in this state.
+ * - probe: the leader does not know where the logs diverge, and `next` is a guess. After one append it waits for an
+ *   append ack or a heartbeat ack.
+ * - replicate: the logs match up to `next - 1`, unless appends were lost. `next` runs ahead of the acks. The
+ *   unacknowledged appends are in `inflight`, bounded by count and bytes.
+ * - snapshot: the entry before `next` is compacted. The leader sends no appends, only snapshot chunks, each after the
+ *   ack of the previous one. `transfer` is non-null exactly in this state.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -23,26 +23,31 @@ import type { Member } from './membership.ts'
 export interface Progress {
   readonly member: Member
   state: 'probe' | 'replicate' | 'snapshot'
-  /** The follower's log is durable and the leader's up to here. */
+  /** The follower's log matches the leader's and is durable up to this index. */
   match: LogIndex
-  /** The first entry of the next append. */
+  /** The index of the first entry of the next append. */
   next: LogIndex
-  /** The highest commit it was told of; a snapshot is committed. */
+  /** The highest commit index sent to the follower. An installed snapshot counts, since it is committed. */
   toldCommit: LogIndex
   /**
-   * probe: an append is under way, and nothing more is sent until it is answered or a heartbeat says the follower is
-   * there.
+   * In the probe state: an append is in flight. No other is sent until the follower responds to it or to a heartbeat.
    */
   isProbeSent: boolean
-  /** replicate: the last index and the bytes of each append that is not acknowledged, oldest first. Empty otherwise. */
+  /**
+   * In the replicate state: the last index and the size of each unacknowledged append, oldest first. Empty in the other
+   * states.
+   */
   readonly inflight: Inflight[]
   inflightBytes: number
   transfer: Transfer | null
-  /** The leader's last round before it last went back from replicate to probe; -1 for never. */
+  /**
+   * The leader's heartbeat round when a reject last moved this follower from replicate to probe. -1 if that never
+   * happened.
+   */
   wentBackInRound: number
-  /** Heard since the last time the leader checked that it has a quorum. */
+  /** Whether the follower has responded since the leader's last quorum check. */
   isActive: boolean
-  /** The latest of the leader's rounds that the follower answered. */
+  /** The latest heartbeat round that the follower has acknowledged. */
   round: number
 }
 
@@ -53,21 +58,25 @@ interface Inflight {
 
 export interface Transfer {
   /**
-   * Stays the same through one transfer even when the leader takes newer ones, else a slow follower would never finish.
+   * Stays fixed during a transfer even if the leader takes newer snapshots. Otherwise a slow follower would never
+   * finish.
    */
   readonly snapshot: Snapshot
-  /** The follower has everything before this. */
+  /** The follower has all bytes before this position. */
   position: number
   /**
-   * The chunk at `position` was sent in this round; an ack of a later round without one of the chunk means that it was
-   * lost.
+   * The heartbeat round in which the chunk at `position` was sent. If the follower acknowledges a later round but not
+   * the chunk, the chunk was lost.
    */
   sentInRound: number
-  /** The chunk was sent again, so the follower may have restarted, and asks for an earlier one. */
+  /**
+   * True if the chunk was resent. The follower may then have restarted, so its request for an earlier position is
+   * accepted.
+   */
   isResent: boolean
 }
 
-/** A follower of which nothing is known: it is tried from the end of the leader's log. */
+/** The progress of a follower whose log is unknown. Probing starts at the end of the leader's log. */
 export function freshProgress(member: Member, next: LogIndex): Progress {
   return {
     member,
@@ -109,7 +118,7 @@ function enter(progress: Progress, state: Progress['state']): void {
   progress.transfer = null
 }
 
-/** Whether nothing with entries may be sent now. */
+/** Whether flow control currently forbids sending entries to the follower. */
 export function isPaused(progress: Progress, settings: RaftSettings): boolean {
   switch (progress.state) {
     case 'probe':
@@ -123,7 +132,7 @@ export function isPaused(progress: Progress, settings: RaftSettings): boolean {
   }
 }
 
-/** An append that ends at `last` is on its way; `count` 0 is one that carries the commit only. */
+/** Records a sent append that ends at `last`. `count` is 0 for an append that only carries the commit index. */
 export function appendSent(progress: Progress, last: LogIndex, count: number, bytes: number): void {
   if (progress.state === 'probe') {
     progress.isProbeSent = true
@@ -135,7 +144,7 @@ export function appendSent(progress: Progress, last: LogIndex, count: number, by
   }
 }
 
-/** The follower's log is the leader's up to `index`. False when that is no news. */
+/** Records that the follower's log matches the leader's up to `index`. Returns false if `match` did not advance. */
 export function acknowledged(progress: Progress, index: LogIndex): boolean {
   while (progress.inflight.length > 0 && progress.inflight[0]!.index <= index) {
     progress.inflightBytes -= progress.inflight.shift()!.bytes
@@ -152,12 +161,13 @@ export function acknowledged(progress: Progress, index: LogIndex): boolean {
 }
 
 /**
- * The follower does not have the entry before an append; `agreed` is the last place where it may still agree. False when
- * the reject says nothing: one of an append before what has been acknowledged since, or of another probe than the last.
+ * Handles a rejected append: the follower lacks the entry at `previous`. `agreed` is the highest index at which the
+ * logs may still match. Returns false for a stale reject: one at or below `match`, or one for an earlier probe than the
+ * latest.
  *
- * While replicating the leader goes back once, and then again only when a round that it began after that has been
- * answered. Appends that overtake each other are each rejected; if each reject sent the window anew, those would overtake
- * each other as well, and messages would breed.
+ * In the replicate state the leader falls back to probing once, and again only after the follower has acknowledged a
+ * later heartbeat round. Reordered appends are each rejected. If every reject resent the window, those appends would be
+ * reordered too, and the messages would multiply.
  */
 export function rejected(progress: Progress, previous: LogIndex, agreed: LogIndex, round: number): boolean {
   if (previous <= progress.match) return false
@@ -173,15 +183,15 @@ export function rejected(progress: Progress, previous: LogIndex, agreed: LogInde
   return true
 }
 
-/** The follower is there. What was probed last may be lost, and is tried again. */
+/** Records a heartbeat ack. The follower is reachable, so the last probe, which may have been lost, can be resent. */
 export function heartbeatAnswered(progress: Progress, round: number): void {
   if (round > progress.round) progress.round = round
   progress.isProbeSent = false
 }
 
 /**
- * The connection broke: what is under way is taken for lost. A snapshot goes on from where it is when chunks are asked
- * again.
+ * Handles a broken connection: appends in flight are presumed lost. A snapshot transfer keeps its position, and resumes
+ * when the follower responds again.
  */
 export function disconnected(progress: Progress): void {
   if (progress.state === 'replicate') becomeProbe(progress)

@@ -1,7 +1,7 @@
 /**
- * Heartbeats in rounds, and the reads that wait for them. A quorum that answers a round begun after a read arrived says
- * that nobody else led when it arrived; and an entry of the leader's own term says that it knows what was committed
- * before. No clock is asked.
+ * Heartbeat rounds, and the linearizable reads that wait for them (Raft's ReadIndex). If a quorum acknowledges a round
+ * that began after a read arrived, no other member was leader when it arrived. A committed entry of the leader's own
+ * term proves that the leader knows all earlier commits. None of this depends on clocks.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { newestChecksum } from './divergence.ts'
@@ -20,8 +20,9 @@ export function onRead(turn: Turn, token: Token) {
 }
 
 /**
- * Reads that a round can be begun for get one: the next, or the one after it where one is under way, since that began
- * before the read. One round for all that come meanwhile.
+ * Assigns new reads to the next heartbeat round, once the leader has committed an entry of its term. A round that is
+ * already in flight does not count, because it began before the read. All reads that arrive meanwhile share the next
+ * round.
  */
 export function admitReads(turn: Turn): void {
   const { raft } = turn
@@ -38,7 +39,10 @@ export function admitReads(turn: Turn): void {
   if (isAny && !isUnderWay) startRound(turn)
 }
 
-/** A leader knows what was committed before it once an entry of its own term is. */
+/**
+ * Whether the leader has committed an entry of its own term. Only then does it know everything that earlier leaders
+ * committed.
+ */
 export function hasCommittedInTerm(raft: Raft): boolean {
   return termAt(raft.log, raft.commit) === raft.term
 }
@@ -52,19 +56,24 @@ export function startRound(turn: Turn): void {
   const isForAll = leading.round % learnerRounds(raft.settings) === 0
   for (const { member: to, match } of leading.followers.values()) {
     if (!isForAll && match === lastIndex(raft.log) && !isVoter(membershipOf(raft), to)) continue
-    // No more than the follower has acknowledged: behind that its log may be another's.
+    // Cap the commit index at the follower's match index. Beyond that, its log may hold entries from another leader.
     const commit = Math.min(raft.commit, match) as LogIndex
     send(turn, { type: 'heartbeat', from: self, to, term, commit, round: leading.round, applied })
   }
   confirmRounds(turn)
 }
 
-/** No quorum waits for a learner. It only has to go on knowing who leads, also if a heartbeat is late. */
+/**
+ * The number of rounds between heartbeats to a caught-up learner. No quorum depends on a learner. It only needs enough
+ * heartbeats to keep its leader, even if one is late.
+ */
 function learnerRounds({ sparesLearners, electionTicks, heartbeatTicks }: RaftSettings): number {
   return sparesLearners === true ? Math.max(1, Math.floor(electionTicks / (2 * heartbeatTicks))) : 1
 }
 
-/** Answers what a quorum has confirmed, and begins a round for what came meanwhile. */
+/**
+ * Releases the reads whose round a quorum has acknowledged, and starts a new round for reads that arrived meanwhile.
+ */
 export function confirmRounds(turn: Turn): void {
   const { raft } = turn
   const { leading, self } = raft

@@ -1,6 +1,6 @@
 /**
- * The leader's side of the log: entries go out to every follower in parallel with the leader's own write, acks come
- * back, and what a majority has on its disks is committed.
+ * Log replication at the leader. It sends entries to all followers in parallel with its own write, collects the acks,
+ * and commits entries that are durable on a majority.
  */
 import type { LogIndex } from '../base/ids.ts'
 import type { Token } from './events.ts'
@@ -35,8 +35,8 @@ export function onPropose(turn: Turn, token: Token, data: Buffer) {
 }
 
 /**
- * One change at a time, each from a leader that knows what is committed, so that two majorities that decide always
- * share a voter.
+ * Allows one membership change at a time, and only once the leader has committed an entry of its term. Any two deciding
+ * majorities then share a voter.
  */
 export function onChangeMembership(turn: Turn, token: Token, change: MembershipChange) {
   const { raft } = turn
@@ -52,7 +52,10 @@ export function onChangeMembership(turn: Turn, token: Token, change: MembershipC
   broadcastAppends(turn)
 }
 
-/** A learner that lacks committed entries would, as a voter, hold up what it is needed for. */
+/**
+ * A learner is promoted only if it has all committed entries. Otherwise it would stall the commits that need it as a
+ * voter.
+ */
 function isCaughtUp(raft: Raft, { member }: MembershipChange): boolean {
   const progress = raft.leading.followers.get(member.nodeId)
   return progress !== undefined && progress.match >= raft.commit
@@ -75,7 +78,7 @@ export function broadcastAppends(turn: Turn): void {
   for (const progress of turn.raft.leading.followers.values()) sendAppends(turn, progress)
 }
 
-/** Sends what the follower lacks, as far as its bounds allow. Whether anything was sent. */
+/** Sends the entries that the follower lacks, as far as flow control allows. Returns whether anything was sent. */
 function sendAppends(turn: Turn, progress: Progress): boolean {
   const { log, settings } = turn.raft
   let isSent = false
@@ -102,25 +105,28 @@ function sendAppend(turn: Turn, progress: Progress, entries: readonly RaftEntry[
   appendSent(progress, (previousIndex + entries.length) as LogIndex, entries.length, bytes)
 }
 
-/** Entries, or at least how far they are committed; a follower whose window is full hears of that when it has made room. */
+/**
+ * Sends pending entries, or else an empty append with the new commit index. A follower whose window is full learns the
+ * commit index once the window opens.
+ */
 function tellCommit(turn: Turn, progress: Progress): void {
   if (sendAppends(turn, progress) || isPaused(progress, turn.raft.settings)) return
   if (progress.toldCommit < turn.raft.commit) sendEmptyAppend(turn, progress)
 }
 
-/** Entries, or else a question whether the follower has what was sent. */
+/** Sends pending entries, or else an empty append that checks whether the follower has the earlier ones. */
 function sendOrAsk(turn: Turn, progress: Progress): void {
   if (!sendAppends(turn, progress)) sendEmptyAppend(turn, progress)
 }
 
 /**
- * An append without entries: tells the commit, and asks whether the follower has what was sent. Takes no room in the
- * window.
+ * An empty append carries the commit index and checks whether the follower has the entries sent so far. It does not
+ * count towards the in-flight window.
  */
 function sendEmptyAppend(turn: Turn, progress: Progress): void {
   if (progress.state === 'snapshot' || (progress.state === 'probe' && progress.isProbeSent)) return
-  // The window may be full of appends that were lost, and that are compacted away by now: then there is nothing to ask
-  // about.
+  // The window may be full of lost appends whose entries have been compacted since. No previous entry is left to check,
+  // so send a snapshot.
   if (progress.next <= turn.raft.log.beforeIndex) startTransfer(turn, progress)
   else sendAppend(turn, progress, [])
 }
@@ -153,9 +159,12 @@ export function onHeartbeatAck(turn: Turn, progress: Progress, { round }: Heartb
 }
 
 /**
- * Commits what a majority of the voters has on its disks, this member's own disk among them. Only an entry of the
- * leader's own term is committed by counting: an older one could be on a majority and still be replaced by a leader
- * that lacks it. It is committed with the first of the own term behind it.
+ * Commits the entries that are durable on a majority of the voters. The leader's own entries also count only once they
+ * are durable.
+ *
+ * Only an entry of the leader's own term is committed by counting replicas. An older entry could be on a majority and
+ * still be overwritten by a leader that lacks it. It is committed together with the first later entry of the current
+ * term.
  */
 export function advanceCommit(turn: Turn): boolean {
   const { raft } = turn
@@ -174,7 +183,10 @@ function durableAt(raft: Raft, nodeId: Membership[number]['nodeId']): number {
   return nodeId === raft.self.nodeId ? raft.log.durable : (raft.leading.followers.get(nodeId)?.match ?? 0)
 }
 
-/** A leader leads its own removal to the end, without counting itself, and then no more. */
+/**
+ * A leader that removes itself keeps leading, without counting itself, until the removal is committed. Then it steps
+ * down.
+ */
 function stepDownWhenRemoved(turn: Turn): void {
   const { raft } = turn
   if (isVoter(membershipOf(raft), raft.self) || raft.memberships.at(-1)!.index > raft.commit) return

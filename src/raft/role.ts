@@ -1,13 +1,11 @@
-/**
- * The ways down: to follower of a term, or of a leader. The way up is in `election.ts`.
- */
+/** Transitions to the follower role. The transitions to candidate and leader are in `election.ts`. */
 import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Member } from './membership.ts'
 import type { Raft } from './state.ts'
 import { refuseRead, type Turn } from './turn.ts'
 
-/** Follows whoever leads `term`, or nobody yet. A newer term comes with a vote that is still free. */
+/** Becomes a follower in `term`. `leader` is null if it is not known yet. A newer term clears the vote. */
 export function becomeFollower(turn: Turn, term: Term, leader: Member | null): void {
   const { raft } = turn
   invariant(term >= raft.term, 'a term never goes back')
@@ -24,7 +22,10 @@ export function becomeFollower(turn: Turn, term: Term, leader: Member | null): v
   if (wasLeader) stopLeading(turn)
 }
 
-/** What waited for this leader is told so. Accepted proposals may still be committed, and wait for that. */
+/**
+ * Refuses the pending reads and clears the leader's state. Accepted proposals keep waiting, because they may still be
+ * committed.
+ */
 function stopLeading(turn: Turn): void {
   const { raft } = turn
   const { leading } = raft
@@ -37,14 +38,15 @@ function stopLeading(turn: Turn): void {
   leading.uncommittedBytes = 0
 }
 
-/** Starts a fresh wait, as long as the last draw says. */
+/** Restarts the election timer with the latest random timeout. */
 export function resetElectionTimer(raft: Raft): void {
   raft.electionElapsed = 0
   raft.electionTimeout = raft.electionDraw
 }
 
 /**
- * Whether a leader was heard so lately that nobody else should lead. Holds for a leader itself while it has its quorum.
+ * Whether a leader was heard within the minimum election timeout, so that no election should start. True for the leader
+ * itself while it has a quorum.
  */
 export function hearsLeader(raft: Raft): boolean {
   return raft.leader !== null && raft.electionElapsed < raft.settings.electionTicks

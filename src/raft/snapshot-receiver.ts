@@ -1,6 +1,5 @@
 /**
- * Snapshots at the one who gets them: chunks of the leader's until they are whole, and those that the own state machine
- * takes.
+ * Handles incoming snapshots: the chunks that the leader sends, and the snapshots that the local state machine takes.
  */
 
 import { crc32c } from '../base/crc32c.ts'
@@ -16,7 +15,7 @@ import { saveSnapshot, sendAfterTerm, type Turn } from './turn.ts'
 
 export function onSnapshotChunk(turn: Turn, chunk: SnapshotChunk) {
   const { raft } = turn
-  // A log that has the snapshot's last entry needs no snapshot, and keeps what it has behind it.
+  // If the log already has the snapshot's last entry, the snapshot is not needed and the later entries are kept.
   if (hasEntry(raft.log, chunk.index, chunk.indexTerm)) advanceTo(raft, chunk.index)
   if (chunk.index <= raft.commit) return acknowledge(turn, chunk, raft.commit)
   const incoming = take(raft, chunk)
@@ -29,8 +28,7 @@ export function onSnapshotChunk(turn: Turn, chunk: SnapshotChunk) {
 }
 
 /**
- * Adds the chunk when it is the next one of the snapshot that is coming in; another snapshot's chunk begins that one
- * anew.
+ * Adds the chunk if it is the next one of the incoming snapshot. A chunk of a different snapshot restarts the transfer.
  */
 function take(raft: Raft, chunk: SnapshotChunk): IncomingSnapshot {
   if (raft.incoming === null || !isSameSnapshot(raft.incoming, chunk)) {
@@ -46,8 +44,8 @@ function take(raft: Raft, chunk: SnapshotChunk): IncomingSnapshot {
 }
 
 /**
- * Goes on across leaders: the same entries applied make the same bytes, and the checksum of the whole is compared in
- * the end.
+ * A transfer can continue under a new leader. The same applied entries produce the same bytes, and the checksum of the
+ * whole snapshot is verified at the end.
  */
 function isSameSnapshot(incoming: IncomingSnapshot, chunk: SnapshotChunk): boolean {
   return (
@@ -66,7 +64,9 @@ function chunkless({ index, indexTerm: term, membership, checksum }: SnapshotChu
   return { index, term, membership, checksum }
 }
 
-/** The log and the members become the snapshot's; the state machine follows when it is durable. */
+/**
+ * Replaces the log and the membership with the snapshot's. The state machine is restored once the snapshot is durable.
+ */
 function install(turn: Turn, snapshot: Snapshot): void {
   const { raft } = turn
   invariant(snapshot.index > raft.commit, 'a snapshot is installed only to go forward')
@@ -78,8 +78,8 @@ function install(turn: Turn, snapshot: Snapshot): void {
 }
 
 /**
- * The own state machine's snapshot: the log behind which it stands makes way, but for a few entries for those who lag a
- * little.
+ * Saves a snapshot of the local state machine and compacts the log up to it. A few trailing entries are kept for
+ * slightly lagging followers.
  */
 export function onSnapshotTaken(turn: Turn, index: LogIndex, data: Buffer): void {
   const { raft } = turn

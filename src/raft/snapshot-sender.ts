@@ -1,7 +1,7 @@
 /**
- * A follower that needs entries which are compacted away gets the snapshot, in chunks: each on the ack of the one
- * before. A lost chunk or ack is made good by the next heartbeat that is answered; the follower says where it wants to
- * go on.
+ * Sends a snapshot to a follower that needs compacted entries. Each chunk is sent after the ack of the previous one. If
+ * a chunk or an ack is lost, the next heartbeat ack triggers a resend, and the follower replies with the position that
+ * it needs.
  */
 import { invariant } from '../base/invariant.ts'
 import type { SnapshotAck } from './messages.ts'
@@ -16,11 +16,14 @@ export function startTransfer(turn: Turn, progress: Progress): void {
   sendChunk(raft, turn, progress)
 }
 
-/** An answered heartbeat of a later round than the chunk, and still no ack: one of the two was lost. */
+/**
+ * Resends the chunk if the follower has acknowledged a later heartbeat round but not the chunk. Either the chunk or its
+ * ack was lost.
+ */
 export function resendChunk(turn: Turn, progress: Progress, answeredRound: number) {
   const transfer = progress.transfer!
   if (answeredRound <= transfer.sentInRound) return
-  // Nothing of it has arrived, perhaps for a long time: then rather the newest.
+  // The follower has received nothing yet, perhaps for a long time, so switch to the newest snapshot.
   if (transfer.position === 0 && transfer.snapshot.index < turn.raft.snapshot!.index)
     return startTransfer(turn, progress)
   transfer.isResent = true
@@ -30,8 +33,8 @@ export function resendChunk(turn: Turn, progress: Progress, answeredRound: numbe
 export function onSnapshotAck(turn: Turn, progress: Progress, { index, position }: SnapshotAck): void {
   const { transfer } = progress
   if (transfer === null || transfer.snapshot.index !== index || position > transfer.snapshot.data.length) return
-  // A follower that restarted has lost its chunks and asks for earlier ones; unasked, that is an old ack that was
-  // overtaken.
+  // A restarted follower has lost its chunks and asks for an earlier position. Accept that only after a resend.
+  // Otherwise a lower position is a stale, reordered ack.
   const isNews = position > transfer.position || (position < transfer.position && transfer.isResent)
   if (!isNews) return
   transfer.position = position

@@ -1,5 +1,6 @@
 /**
- * The state of one member: plain data, so that a search can copy and compare it. Only `step` changes it.
+ * The state of one Raft member. It is plain data, so that the model checker can clone and compare it. Only `step`
+ * changes it.
  */
 import type { DiskId, LogIndex, NodeId, Term } from '../base/ids.ts'
 import type { RaftSettings, Role, Snapshot, Token, Write } from './events.ts'
@@ -13,50 +14,56 @@ export interface Raft {
   readonly self: Member
   readonly settings: RaftSettings
 
-  // What this member has promised. A promise is sent when it is durable: see `turn.ts`.
+  // The term and the vote. A message that depends on them is sent only once they are durable (`turn.ts`).
   term: Term
   votedFor: NodeId | null
   /**
-   * The disk of the one voted for. Storage knows only the node; after a restart it is null, and then even the same node
-   * is not given the vote again, since it may have another disk.
+   * The disk id of the candidate that got the vote. Only the node id is persisted, so this is null after a restart.
+   * Even the same node then does not get the vote again in that term, since it may have a different disk.
    */
   votedDisk: DiskId | null
   readonly log: Log
   snapshot: Snapshot | null
   readonly writes: Writes
 
-  /** Entries up to here are in every future leader's log. Never goes back in one life. */
+  /**
+   * The commit index. Entries up to it are in every future leader's log. It never decreases while the process runs,
+   * except on `forget`.
+   */
   commit: LogIndex
-  /** Given to the state machine, by `apply` or `restore`. handedOut ≤ commit, handedOut ≤ log.durable. */
+  /**
+   * The highest index passed to the state machine, by `apply` or `restore`. It is at most `commit` and at most
+   * `log.durable`.
+   */
   handedOut: LogIndex
-  /** What the state machine says it has done; at most handedOut. */
+  /** The highest index that the state machine has reported as applied. It is at most `handedOut`. */
   applied: LogIndex
-  /** A leader's snapshot that is not durable yet; until then nothing is applied. */
+  /** A snapshot from the leader that is not durable yet. Nothing is applied until it is. */
   restoring: { readonly snapshot: Snapshot; write: Write } | null
   /**
-   * The memberships that the log speaks of, oldest first; the first one is the snapshot's or the initial one. The last
-   * one holds.
+   * The memberships in the log, oldest first. The first is the snapshot's or the initial one, and the last is in
+   * effect.
    */
   readonly memberships: MembershipAt[]
 
   role: Role
-  /** Who leads in `term`, where known. */
+  /** The leader of `term`, or null if unknown. */
   leader: Member | null
   /**
-   * Ticks since the election timer was reset: by hearing the leader, by a vote given, by a campaign. A leader counts
-   * quorum checks.
+   * Ticks since the election timer was reset by hearing from the leader, granting a vote or campaigning. At the leader,
+   * ticks since the last quorum check.
    */
   electionElapsed: number
   electionTimeout: number
-  /** The draw that the last tick brought. */
+  /** The random election timeout that came with the last tick. */
   electionDraw: number
   /** Ticks for which a campaign still needs the pre-votes of all voters (`generations.ts`). */
   unanimousTicks: number
-  /** preCandidate and candidate: the answers so far. */
+  /** For a pre-candidate or a candidate: the votes received so far. */
   readonly votes: Map<NodeId, boolean>
   readonly leading: Leading
 
-  /** Proposals accepted here that wait for their entry to be handed out. */
+  /** Proposals accepted by this member whose entries have not been passed to the state machine yet. */
   readonly proposals: Map<LogIndex, Token>
   /** A snapshot that arrives in chunks. */
   incoming: IncomingSnapshot | null
@@ -67,11 +74,11 @@ export interface Raft {
 }
 
 export interface Writes {
-  /** The number of the last write given out. */
+  /** The number of the last write issued to the driver. */
   last: Write
-  /** All writes up to here are on the disk. */
+  /** All writes up to this one are durable. */
   durable: Write
-  /** The write that holds the hard state as it was last given out. */
+  /** The write that carries the latest hard state. */
   hardStateWrite: Write
   hardState: HardState
 }
@@ -81,15 +88,15 @@ export interface MembershipAt {
   readonly membership: Membership
 }
 
-/** What only a leader knows; empty in the other roles. */
+/** State that only a leader has. It is empty in the other roles. */
 export interface Leading {
   /** Every other member, by node id. */
   readonly followers: Map<NodeId, Progress>
   heartbeatElapsed: number
   uncommittedBytes: number
-  /** Counts the rounds of heartbeats; the last one sent. Never goes back, so that an ack is of one round only. */
+  /** The number of the last heartbeat round sent. It never decreases, so an ack identifies exactly one round. */
   round: number
-  /** The latest round that a quorum has answered. */
+  /** The latest round that a quorum has acknowledged. */
   roundConfirmed: number
   readonly reads: WaitingRead[]
   transfer: { readonly to: NodeId; elapsed: number } | null
@@ -97,7 +104,10 @@ export interface Leading {
 
 export interface WaitingRead {
   readonly token: Token
-  /** Ready when a quorum has answered this round; null while the leader has not committed an entry of its own term. */
+  /**
+   * The read is ready once a quorum has acknowledged this round. Null while the leader has not committed an entry of
+   * its own term.
+   */
   round: number | null
   index: LogIndex
 }

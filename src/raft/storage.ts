@@ -1,13 +1,13 @@
 /**
- * What Raft keeps on disk, in the node's journal (docs/formats/raft.md): log entries, and term with vote. The same
- * bytes serve one voter and many. Snapshots are whole files of the state machine's owner; a snapshot, not copying, is
- * what frees the journal of older entries.
+ * Raft's durable records in the node's journal (docs/formats/raft.md): log entries, and the term with the vote. The
+ * format is the same for one voter and for many. Snapshots are separate files, written by the owner of the state
+ * machine. The journal is freed of old entries by a snapshot, not by copying them forward.
  */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { bytes, int8, int32, int64, message } from '../wire/messages/schema.ts'
 import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
 
-/** What an entry carries. */
+/** The kinds of log entries. */
 export const entryTypes = { noop: 0, command: 1, membership: 2 } as const
 
 const v0 = { ...onDisk, versions: [0, 0] } as const
@@ -21,7 +21,7 @@ const entryTable = message({
 const stateTable = message({
   name: 'RaftState',
   ...v0,
-  /** -1 for no vote. */
+  /** `votedFor` is -1 if there is no vote. */
   body: { term: int64, votedFor: int32 },
 })
 

@@ -1,6 +1,6 @@
 /**
- * Handing leadership over: proposals stop, the successor catches up and is told to campaign at once. If it does not
- * lead within an election timeout, the old leader goes on.
+ * Leadership transfer. The leader stops accepting proposals, waits for the target to catch up, and tells it to campaign
+ * at once. If the target does not become leader within an election timeout, the old leader resumes.
  */
 import type { NodeId } from '../base/ids.ts'
 import { lastIndex } from './log.ts'
@@ -15,7 +15,7 @@ export function onTransfer(turn: Turn, to: NodeId): void {
   handOver(turn)
 }
 
-/** The successor is told as soon as it has everything. */
+/** Sends `timeoutNow` to the transfer's target as soon as it has all entries. */
 export function handOver(turn: Turn): void {
   const { leading, log, self, term } = turn.raft
   if (leading.transfer === null) return

@@ -1,6 +1,7 @@
 /**
- * One step while it runs: what it wants written and done. Sends say what they promise; which write that is, is settled
- * at the end of the step, when it is known whether the step writes: one write at most, given out before all else.
+ * The context of one step: the writes and effects collected so far. Each send declares which state must be durable
+ * before it goes out. The matching write number is filled in at the end of the step, when it is known whether the step
+ * writes. A step issues at most one write, as its first effect.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -20,7 +21,7 @@ export interface Turn {
   saving: { readonly snapshot: Snapshot; readonly replacesLog: boolean } | null
 }
 
-/** A send whose `after` is settled at the end of the step. */
+/** A send whose `after` is filled in at the end of the step. */
 interface HeldSend {
   readonly effect: { after: Write | null }
   readonly promises: 'term' | 'log'
@@ -30,17 +31,17 @@ export function startTurn(raft: Raft): Turn {
   return { raft, effects: [], held: [], appended: [], truncateFrom: null, saving: null }
 }
 
-/** Promises nothing that a crash could take back: goes out at once, in parallel with this step's write. */
+/** Sends a message that depends on no durable state. It goes out at once, in parallel with this step's write. */
 export function send(turn: Turn, message: Message): void {
   turn.effects.push({ do: 'send', message, after: null })
 }
 
-/** Tells that this member is in its term, or voted in it: goes out when the hard state is durable. */
+/** Sends a message that reveals this member's term or vote. It goes out once the hard state is durable. */
 export function sendAfterTerm(turn: Turn, message: Message): void {
   hold(turn, message, 'term')
 }
 
-/** Tells what this member's log holds: goes out when all that was written is durable. */
+/** Sends a message that vouches for this member's log. It goes out once all writes so far are durable. */
 export function sendAfterLog(turn: Turn, message: Message): void {
   hold(turn, message, 'log')
 }
@@ -59,13 +60,13 @@ export function refuseRead(turn: Turn, token: Token, reason: RefusalReason): voi
   turn.effects.push({ do: 'readRefused', token, reason, leader: turn.raft.leader })
 }
 
-/** Puts an entry at the end of the log; it is written at the end of the step. */
+/** Appends an entry to the log in memory. It is written at the end of the step. */
 export function appendEntry(turn: Turn, entry: RaftEntry): void {
   append(turn.raft.log, entry)
   turn.appended.push(entry)
 }
 
-/** Cuts the log; the write at the end of the step does so on the disk. */
+/** Truncates the log in memory. The write at the end of the step truncates it on disk. */
 export function truncateLog(turn: Turn, from: LogIndex): void {
   invariant(from > turn.raft.commit, 'what is committed is never cut off')
   invariant(turn.appended.length === 0, 'a step cuts before it appends')
@@ -79,7 +80,9 @@ export function saveSnapshot(turn: Turn, snapshot: Snapshot, replacesLog: boolea
   turn.saving = { snapshot, replacesLog }
 }
 
-/** The step's effects: its write first, then the rest in order, then what can be applied now. */
+/**
+ * Returns the step's effects: its write first, then the others in order, and last the entries that can be applied now.
+ */
 export function finishTurn(turn: Turn): Effect[] {
   const { raft, effects } = turn
   const write = takeWrite(turn)
@@ -90,7 +93,10 @@ export function finishTurn(turn: Turn): Effect[] {
   return effects
 }
 
-/** What the disk does not have yet: the hard state where it changed, and the step's entries or snapshot. */
+/**
+ * Builds the step's write from the hard state, if it changed, and the step's entries or snapshot. Returns null if there
+ * is nothing to write.
+ */
 function takeWrite(turn: Turn): Effect | null {
   const { raft, saving, appended, truncateFrom } = turn
   const { writes } = raft
@@ -123,8 +129,8 @@ function writeHeldFor(raft: Raft, promises: HeldSend['promises']): Write | null 
 }
 
 /**
- * Entries are handed out when they are committed and durable here, never before: a crash must not take back what was
- * applied.
+ * Entries go to the state machine only when they are committed and locally durable, because a crash must not undo
+ * applied entries.
  */
 function takeApplicable(raft: Raft): RaftEntry[] | null {
   if (raft.restoring !== null) return null
@@ -136,7 +142,7 @@ function takeApplicable(raft: Raft): RaftEntry[] | null {
   return entries
 }
 
-/** All writes up to `write` are durable. Numbers that go back say nothing new. */
+/** Records that all writes up to `write` are durable. A stale write number is ignored. */
 export function settleWrites(turn: Turn, write: Write): void {
   const { raft } = turn
   invariant(write <= raft.writes.last, 'only a write that was given out can become durable')

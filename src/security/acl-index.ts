@@ -1,6 +1,6 @@
 /**
- * All rules, found by the resource that is asked for: a question costs as much as there are rules for that resource, not as there are
- * rules. A deny wins over every allow. Who may read, write, delete or alter something may describe it.
+ * All ACLs, indexed by resource. The cost of an authorization check depends on the number of ACLs for that resource,
+ * not on the total. A deny overrides every allow. An allow for Read, Write, Delete or Alter implies Describe.
  */
 import { type Acl, everyResource, everywhere, operations, patternTypes, permissions, textOfAcl } from './acl.ts'
 import { everyone, type Identity } from './principal.ts'
@@ -13,33 +13,33 @@ export interface Question extends Identity {
   readonly resourceName: string
 }
 
-/** `silent`: no rule says anything of the resource, for anybody. */
+/** `silent` means that no ACL exists for the resource, for any principal. */
 export type Verdict = 'allowed' | 'denied' | 'silent'
 
-/** An allow for one of these is an allow for what it implies; a deny is not. */
+/** Maps an operation to the operations that imply it. Only an allow implies, never a deny. */
 const implying: ReadonlyMap<number, ReadonlySet<number>> = new Map<number, ReadonlySet<number>>([
   [operations.DESCRIBE, new Set([operations.READ, operations.WRITE, operations.DELETE, operations.ALTER])],
   [operations.DESCRIBE_CONFIGS, new Set([operations.ALTER_CONFIGS])],
 ])
 
 export class AclIndex {
-  /** Rises with every change. */
+  /** Incremented on every change. */
   version = 0
   readonly #all = new Map<string, Acl>()
   readonly #byResource = new Map<string, Acl[]>()
-  /** Of each type of resource how many prefixes there are of each length. */
+  /** For each resource type, the number of prefixed patterns of each length. */
   readonly #prefixLengths = new Map<number, Map<number, number>>()
 
   get size(): number {
     return this.#all.size
   }
 
-  /** In the order in which they came. */
+  /** All ACLs, in insertion order. */
   all(): Iterable<Acl> {
     return this.#all.values()
   }
 
-  /** False for one that is there. */
+  /** Returns false if the ACL already exists. */
   add(acl: Acl): boolean {
     const text = textOfAcl(acl)
     if (this.#all.has(text)) return false
@@ -54,7 +54,7 @@ export class AclIndex {
     return true
   }
 
-  /** False for one that is not there. */
+  /** Returns false if the ACL does not exist. */
   remove(acl: Acl): boolean {
     const text = textOfAcl(acl)
     const known = this.#all.get(text)
@@ -77,7 +77,10 @@ export class AclIndex {
     return found.permission === permissions.DENY ? 'denied' : 'allowed'
   }
 
-  /** A deny that matches, or else the first allow. `unmatched`: the resource has rules, and none matches. */
+  /**
+   * Returns a matching deny ACL, or else the first matching allow. `unmatched` means that the resource has ACLs, but
+   * none matches.
+   */
   deciding(question: Question): Acl | 'unmatched' | 'silent' {
     let found: Acl | 'unmatched' | 'silent' = 'silent'
     for (const rules of this.#rulesFor(question.resourceType, question.resourceName)) {
@@ -91,7 +94,7 @@ export class AclIndex {
     return found
   }
 
-  /** Whether there is a resource of the type, or could be one, that a rule lets the principal do this with. */
+  /** Whether the ACLs allow the principal this operation on at least one resource of the type, existing or not. */
   allowsAny({ operation, resourceType, ...client }: Omit<Question, 'resourceName'>): boolean {
     const concerned = [...this.#all.values()].filter(
       acl => acl.resourceType === resourceType && concerns(acl, client) && covers(acl, operation),

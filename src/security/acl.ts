@@ -1,4 +1,4 @@
-/** Rules as Apache Kafka has them, with the numbers by which its protocol names their parts. */
+/** ACLs as in Apache Kafka, with the numeric codes of its protocol. */
 export const resourceTypes = {
   TOPIC: 2,
   GROUP: 3,
@@ -25,14 +25,14 @@ export const operations = {
   TWO_PHASE_COMMIT: 15,
 } as const
 
-/** `MATCH` is of filters: every rule that holds for a resource of that name. */
+/** `MATCH` is for filters only: it selects every ACL that applies to a resource with the given name. */
 export const patternTypes = { ANY: 1, MATCH: 2, LITERAL: 3, PREFIXED: 4 } as const
 export const permissions = { DENY: 2, ALLOW: 3 } as const
-/** Of filters: whatever it is. */
+/** In a filter, matches any value. */
 export const any = 1
 
 export const everywhere = '*'
-/** As the name of a literal resource: all of its type. */
+/** As a literal resource name, matches all resources of the type. */
 export const everyResource = '*'
 /** The name of the one resource of type cluster. */
 export const clusterResource = 'kafka-cluster'
@@ -49,7 +49,7 @@ export interface Acl {
   readonly permission: number
 }
 
-/** What `null` and `any` leave open. */
+/** A field that is `null` or `any` matches every value. */
 export interface AclFilter {
   readonly resourceType: number
   readonly patternType: number
@@ -60,7 +60,7 @@ export interface AclFilter {
   readonly permission: number
 }
 
-/** The same for equal rules only. */
+/** A key for an ACL. Two ACLs have the same key only if they are equal. */
 export function textOfAcl(acl: Acl): string {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   return JSON.stringify([resourceType, patternType, resourceName, principal, host, operation, permission])
@@ -84,7 +84,7 @@ function matchesPattern({ patternType, resourceName: name }: AclFilter, acl: Acl
   return patternType === patternTypes.MATCH && holdsFor(acl, name)
 }
 
-/** Whether the rule's pattern covers a resource of its type. */
+/** Whether the ACL's pattern matches a resource name. */
 function holdsFor({ patternType, resourceName }: Acl, name: string): boolean {
   if (patternType === patternTypes.PREFIXED) return name.startsWith(resourceName)
   return resourceName === name || resourceName === everyResource

@@ -1,55 +1,65 @@
 /**
- * Who somebody is: the seam between the doors, which carry the messages of a login, and the users, who are known here. A door asks for
- * an exchange and hands it what the client says; what comes back goes to the client, until there is a login or a failure.
+ * The authentication interface between the listeners, which carry SASL messages, and the user store. A listener begins
+ * an exchange and passes it each client message. It sends each result back to the client, until authentication succeeds
+ * or fails.
  */
 import type { Principal } from './principal.ts'
 
 export type SaslMechanism = 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'OAUTHBEARER'
 
-/** Where somebody logs in from: failed logins are counted by address, and a password is only taken where nobody listens. */
+/**
+ * The origin of an authentication attempt. Failures are counted by address, and a cleartext password is accepted only
+ * on a connection that cannot be eavesdropped on.
+ */
 export interface LoginPlace {
   readonly address: string
-  /** Inside TLS, or on loopback. */
+  /** True for a TLS or loopback connection. */
   readonly isPrivate: boolean
 }
 
 export interface Login {
   readonly principal: Principal
   readonly mechanism: SaslMechanism
-  /** When the client must have logged in again, in ms since 1970; null for never. */
+  /** The time by which the client must re-authenticate, in ms since 1970. Null if it never has to. */
   readonly expiresAtMs: number | null
 }
 
-/** One login, message by message. */
+/** One SASL authentication, processed message by message. */
 export interface SaslExchange {
-  /** Rejects with `AuthenticationFailed`, after the delay that is due; the exchange is over then. */
+  /** Rejects with `AuthenticationFailed` after the failure delay, which ends the exchange. */
   next(fromClient: Buffer): Promise<SaslStep>
 }
 
 export interface SaslStep {
   readonly toClient: Buffer
-  /** Null until the client has shown who it is. */
+  /** Null until the client has authenticated. */
   readonly login: Login | null
 }
 
 export interface Authenticator {
-  /** All that there are, whichever a door takes. Null while there are no users: everybody is `anonymous` then. */
+  /**
+   * All supported mechanisms. A listener may enable only some of them. Null while there are no users, in which case
+   * every client is `anonymous`.
+   */
   readonly mechanisms: readonly SaslMechanism[] | null
   begin(mechanism: SaslMechanism, place: LoginPlace): SaslExchange
-  /** For the text protocol's AUTH and for HTTP's basic login. Rejects as an exchange does. */
+  /** For the text protocol's AUTH and for HTTP Basic authentication. Rejects like `SaslExchange.next`. */
   byPassword(user: string, password: string, place: LoginPlace): Promise<Login>
-  /** HTTP's bearer login. Rejects as an exchange does. */
+  /** For HTTP Bearer authentication. Rejects like `SaslExchange.next`. */
   byToken(token: string, place: LoginPlace): Promise<Login>
-  /** Whether who logged in then may go on: the connections of a deleted user end. Asked when users go, and about once a second. */
+  /**
+   * Whether an earlier authentication is still valid. The connections of a deleted user are closed. Called when users
+   * are deleted, and about once a second.
+   */
   isStillValid(login: Login): boolean
 }
 
-/** The login is refused. The message is for the client, and says nothing about whether there is such a user. */
+/** Authentication failed. The message is sent to the client, and does not reveal whether the user exists. */
 export class AuthenticationFailed extends Error {
   override readonly name: string = 'AuthenticationFailed'
 }
 
-/** Nobody has looked at the login: it says nothing of the password, and the client had better come again. */
+/** The attempt was rejected without being checked. The credentials may be right, and the client should retry. */
 export class TooBusy extends AuthenticationFailed {
   override readonly name = 'TooBusy'
 }

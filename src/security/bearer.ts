@@ -1,4 +1,7 @@
-/** OAUTHBEARER's message (RFC 7628): `n,,`, then attributes, each ended by a byte of value 1; one is `auth=Bearer <token>`. */
+/**
+ * Parses an OAUTHBEARER message (RFC 7628): `n,,` followed by attributes, each terminated by the byte 0x01. One
+ * attribute is `auth=Bearer <token>`.
+ */
 import { AuthenticationFailed } from './authentication.ts'
 
 const separator = String.fromCharCode(1)

@@ -1,31 +1,32 @@
 /**
- * The principal of a client certificate: `User:` and the subject (`CN=alice,OU=team,O=example`), or what `ssl.principal.mapping.rules`
- * make of it. The first rule that matches counts: `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
+ * Maps a client certificate to a principal: `User:` followed by the subject (`CN=alice,OU=team,O=example`), or by the
+ * result of `ssl.principal.mapping.rules`. The first matching rule applies: `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
  *
- * Earlier releases spelled some subjects differently from Kafka, and read the rules as JavaScript's patterns. Operators have written ACLs
- * for the names that resulted, so each rule is applied in both ways, and a client may have two names.
+ * Earlier releases formatted some subjects differently from Kafka, and read the rules as JavaScript regular
+ * expressions. Operators have written ACLs for the resulting names. So each rule is applied in both ways, and a client
+ * may have two names.
  */
 import { type JavaPattern, translateJavaPattern } from './java-pattern.ts'
 import { type Identity, principalOf } from './principal.ts'
 
 export interface Subject {
-  /** As Java's `X500Principal.getName()` spells it, and so Kafka. */
+  /** The subject as Java's `X500Principal.getName()` formats it, which Kafka uses. */
   readonly java: string
-  /** As OpenSSL spells it, and so earlier releases. */
+  /** The subject as OpenSSL formats it, which earlier releases used. */
   readonly openssl: string
 }
 
-/** Null when no rule matches: the client is refused. */
+/** Returns null if no mapping rule matches. The client is then rejected. */
 export type NameMapping = (subject: Subject) => Identity | null
 
-/** Null when it does not match. */
+/** Returns null if the subject does not match. */
 type Rewrite = (subject: string) => string | null
 type Rule = Readonly<Record<keyof Subject, Rewrite>>
 
 const ruleSyntax = /^(?:DEFAULT|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))\s*(?:,[,\s]*|$)/
 const unchanged: Rewrite = subject => subject
 
-/** Kafka's rules; or what is wrong with them, as the end of a sentence. */
+/** Parses Kafka's `ssl.principal.mapping.rules`. For invalid rules, returns the problem as the end of a sentence. */
 export function parseMappingRules(text: string): NameMapping | string {
   const rules: Rule[] = []
   let rest = text.trim() === '' ? 'DEFAULT' : text.trim()
@@ -45,7 +46,8 @@ export function parseMappingRules(text: string): NameMapping | string {
 function identityOf(rules: readonly Rule[], subject: Subject): Identity | null {
   const java = firstMatch(rules, 'java', subject)
   const openssl = firstMatch(rules, 'openssl', subject)
-  // The earlier rule names the client. Where no rule matched, earlier releases took the whole subject.
+  // The spelling that matches the earlier rule gives the principal, and the other gives the alias. Earlier releases
+  // used the whole subject if no rule matched.
   const [name, other] =
     java.index <= openssl.index ? [java.name, openssl.name ?? subject.openssl] : [openssl.name, java.name]
   if (name === null) return null
@@ -60,7 +62,7 @@ function firstMatch(rules: readonly Rule[], spelling: keyof Subject, subject: Su
   return { index: rules.length, name: null }
 }
 
-/** A pattern that only one of the two languages accepts serves for both spellings. */
+/** A pattern that is valid in only one of Java and JavaScript is used for both spellings of the subject. */
 function ruleOf(pattern: string, replacement: string, letters: string): Rule | null {
   const translated = translateJavaPattern(pattern)
   const inJava = translated === null ? null : rewriteAsKafka(translated, replacement)
@@ -81,7 +83,10 @@ function rewriteAsKafka(pattern: JavaPattern, replacement: string): Rewrite {
   return subject => (whole.test(subject) ? subject.replaceAll(each, template) : null)
 }
 
-/** Java's replacement in JavaScript's syntax. A reference takes as many digits as name a group; one to no group is plain text. */
+/**
+ * Translates a Java replacement string into JavaScript's syntax. A `$` reference takes the most digits that still name
+ * an existing group. A reference to no group is plain text.
+ */
 function replacementOf({ groupCount, groupNumbers }: JavaPattern, replacement: string): string {
   const plain = (text: string) => text.replaceAll('$', () => '$$')
   const group = (number: number) => (number === 0 ? '$&' : `$<g${number}>`)

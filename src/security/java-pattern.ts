@@ -1,17 +1,24 @@
 /**
- * Java's regular expressions (`java.util.regex.Pattern`), translated to JavaScript's. The two agree on most of the syntax. Java also has
- * inline flags, quoting, possessive quantifiers and POSIX classes, and takes punctuation literally where JavaScript refuses it.
+ * Translates Java regular expressions (`java.util.regex.Pattern`) into JavaScript's. The two agree on most of the
+ * syntax. Java also has inline flags, quoting, possessive quantifiers and POSIX classes, and treats as literals some
+ * punctuation that JavaScript rejects.
  */
 
 export interface JavaPattern {
-  /** For the flag `v`. Java's group 1 is the named group `g1`, and so on: the translation adds groups of its own. */
+  /**
+   * The source for a `RegExp` with the `v` flag. Java's group 1 becomes the named group `g1`, and so on, because the
+   * translation adds groups of its own.
+   */
   readonly source: string
   readonly groupCount: number
   /** The numbers of named groups. */
   readonly groupNumbers: ReadonlyMap<string, number>
 }
 
-/** Null for a pattern that is invalid, or uses what has no translation, such as `\G`, `\X`, Unicode blocks and the flag `U`. */
+/**
+ * Returns null if the pattern is invalid or uses a feature that has no translation, such as `\G`, `\X`, Unicode blocks
+ * or the flag `U`.
+ */
 export function translateJavaPattern(pattern: string): JavaPattern | null {
   try {
     const translated = new Translator(pattern).translate()
@@ -27,7 +34,7 @@ const lineEnd = String.raw`[\n\r\x85\u2028\u2029]`
 const inputEnd = String.raw`(?=(?:\r\n|${lineEnd})?$)`
 const anchors: Readonly<Record<string, string>> = { A: '^', z: '$', Z: inputEnd, b: '\\b', B: '\\B' }
 const controls: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f', a: '\x07', e: '\x1b' }
-/** The capital letter of each is its complement. */
+/** Shorthand classes such as `\d`. The uppercase letter denotes the complement. */
 const shortClasses: Readonly<Record<string, string>> = {
   d: '0-9',
   w: '\\w',
@@ -74,7 +81,7 @@ class Translator {
     return { source, groupCount: this.#groupCount, groupNumbers: this.#groupNumbers }
   }
 
-  /** Up to the end of the enclosing group. */
+  /** Translates up to the end of the enclosing group. */
   #alternatives(): string {
     let source = ''
     for (this.#skipComments(); this.#rest !== '' && !this.#rest.startsWith(')'); this.#skipComments()) {
@@ -89,12 +96,16 @@ class Translator {
     this.#skipComments()
     const [, count, mode] = this.#take(/^([?*+]|\{\d+(?:,\d*)?\})([?+]?)/) ?? []
     if (count === undefined) return atom
-    // JavaScript's `?` passes over a group that matches nothing, so `(.*?)?` would take a character.
+    // JavaScript's `?` rejects an empty match of its group, so `(.*?)?` would consume a character. Use an alternation
+    // instead.
     if (count === '?' && mode !== '+') return mode === '?' ? `(?:|${atom})` : `(?:${atom}|)`
     return mode === '+' ? this.#atomic(`(?:${atom})${count}`) : `(?:${atom})${count}${mode}`
   }
 
-  /** A lookahead does not backtrack, and the reference consumes what it has matched. */
+  /**
+   * Emulates an atomic group. A lookahead does not backtrack, and the backreference consumes what the lookahead
+   * matched.
+   */
   #atomic(source: string): string {
     const name = `a${++this.#atomicCount}`
     return `(?:(?=(?<${name}>${source}))\\k<${name}>)`
@@ -137,11 +148,11 @@ class Translator {
     return `<g${number}>`
   }
 
-  /** After the opening bracket. */
+  /** Translates a character class whose opening bracket has been consumed. */
   #class(): string {
     const negation = this.#take(/^\^/) === null ? '' : '^'
     const operands: string[] = []
-    // A bracket in the first place is a member.
+    // A `]` in the first position is a literal member.
     let members = this.#member()
     for (this.#skipComments(); this.#take(/^\]/) === null; this.#skipComments()) {
       if (this.#take(/^&&/) === null) members += this.#member()
@@ -176,7 +187,7 @@ class Translator {
     return posixClasses.get(name) ?? `\\p{${isScript ? `sc=${bare}` : bare.replace(/^script=/, 'sc=')}}`
   }
 
-  /** One character that stands for itself, or an escape for one. */
+  /** Consumes one literal or escaped character. */
   #character(): string {
     const [, ...digits] = this.#take(/^\\(?:x(\p{AHex}{2})|x\{(\p{AHex}{1,5})\}|u(\p{AHex}{4}))/u) ?? []
     const hex = digits.find(each => each !== undefined)
@@ -189,7 +200,10 @@ class Translator {
     return escaped ?? plain ?? fail()
   }
 
-  /** As members of a class. Java ignores case in ASCII only, unless the flag `u` is set too. */
+  /**
+   * Translates a character range into members of a class. Java ignores case only in ASCII, unless the flag `u` is set
+   * too.
+   */
   #range(first: string, last: string): string {
     let members = `\\u{${hexOf(first)}}-\\u{${hexOf(last)}}`
     if (!this.#has('i')) return members

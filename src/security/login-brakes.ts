@@ -1,11 +1,14 @@
 /**
- * Slows down who guesses passwords. Of an address that has failed logins are looked at one after the other, and each failure costs it a moment: ten
- * guesses a second are possible with a delay of 100 ms, and no more, over however many connections. A login that is right costs nothing.
+ * Throttles password guessing. After a failure, authentication attempts from that address are checked one at a time,
+ * and each failure adds a delay. With a delay of 100 ms an address gets at most ten guesses a second, over any number
+ * of connections. A successful attempt adds no delay.
  *
- * Whoever fails hears it within a second: the delay counts from his attempt, and whose turn does not come by then is sent away unseen.
+ * A failing client gets its response within a second. The delay counts from the start of its attempt, and an attempt
+ * that waits too long in the queue is rejected unchecked.
  *
- * Next is the one under whose name the fewest have failed from there. So who hammers one name does not keep out those who come by others,
- * and learns nothing: it goes by what he has tried himself, not by who there is.
+ * The queue serves first the user name with the fewest failures from that address. So an attacker who hammers one name
+ * does not lock out other users. The order leaks nothing: it depends only on the names that were tried, not on which
+ * users exist.
  */
 import { NewestMap } from '../base/newest-map.ts'
 import { type Clock, sleep, type Timer } from '../io/clock.ts'
@@ -17,29 +20,44 @@ export interface LoginBrakesOptions {
   readonly failureDelayMs: number
 }
 
-/** How long a login waits for its turn, so that hashing its password fits into the second, too. Then nobody looks at it. */
+/**
+ * The longest wait in the queue, after which an attempt is rejected unchecked. The rest of the second is left for
+ * hashing the password.
+ */
 const turnMsMax = 600
-/** An address of which one has waited for so long is guessing. */
+/** An address counts as guessing once one of its attempts has been queued for this long. */
 const brakedMs = 300
-/** What an address can owe: for the logins that were under way when the first of them failed. */
+/**
+ * The cap on an address's accumulated delay, which builds up from attempts that were already in progress when the first
+ * one failed.
+ */
 const debtMsMax = 10_000
-/** Of an address that is guessing; past that the one goes whose name has failed most. */
+/**
+ * The queue limit for an address that is guessing. Beyond it, an attempt for the user name with the most failures is
+ * rejected.
+ */
 const waitingBrakedMax = 50
-/** Of any other: a whole fleet may come at once, and somebody before it may have mistyped. */
+/**
+ * The queue limit for any other address. A whole fleet of clients may connect at once, just after one mistyped
+ * password.
+ */
 const waitingMax = 1_000
-/** Addresses that are remembered, and names of each; past that those that failed longest ago are forgotten. */
+/**
+ * The most addresses tracked, and the most user names for each. Beyond that, the ones whose last failure is oldest are
+ * forgotten.
+ */
 const addressesMax = 10_000
 const namesMax = 100
-/** A failure is forgotten then. */
+/** A failure is forgotten after this time. */
 const failureMsMax = 60_000
-/** Under a name that has failed so often somebody guesses. */
+/** After this many failures, a user's password is presumed to be under attack. */
 const oftenWrong = 5
-/** One for all: to note where each was thrown costs more than the rest of a refusal. */
+/** A shared instance, because capturing a stack trace costs more than the rest of a rejection. */
 const tooManyFailed = new TooBusy('Too many logins failed from this address; try again later')
 
 export interface Attempt {
   readonly address: string
-  /** What stands for his name: it is kept, and so has to be short. Empty where nobody is named. */
+  /** A key for the user name. It is kept in memory, so it must be short. Empty if the attempt names no user. */
   readonly user: string
   readonly isAtOnce: boolean
 }
@@ -52,12 +70,12 @@ interface Waiting {
 }
 
 interface Line {
-  /** Monotonic time at which the address has paid for its failures. */
+  /** The monotonic time at which the address's failure delays have elapsed. */
   paidAtMs: number
-  /** Whether one is being looked at. */
+  /** Whether an attempt from the queue is being checked. */
   isTaken: boolean
   timer: Timer | null
-  /** In the order in which they came. */
+  /** Queued attempts, in arrival order. */
   readonly waiting: Waiting[]
   readonly failures: NewestMap<string, { readonly count: number; readonly atMs: number }>
 }
@@ -67,7 +85,10 @@ const nothing = () => {}
 export class LoginBrakes {
   readonly #clock: Clock
   readonly #failureDelayMs: number
-  /** Where a failure costs more than that, somebody else's turn comes after it all the same. */
+  /**
+   * The longest wait in the queue. It is at least the failure delay, so that the next attempt after a failure is still
+   * checked.
+   */
   readonly #turnMsMax: number
   readonly #lines = new NewestMap<string, Line>(addressesMax)
 
@@ -78,8 +99,11 @@ export class LoginBrakes {
   }
 
   /**
-   * Looks at a login when it is its turn; `isAtOnce`: before that, and only its failure waits. Rejects with `AuthenticationFailed` for who fails, and
-   * with `TooBusy` for whose turn does not come in time. That is no failure, and neither is it where `login` rejects with it.
+   * Runs the check `login` when the attempt reaches the front of its address's queue. With `isAtOnce` the check runs
+   * immediately, and only a failure is queued.
+   *
+   * Rejects with `AuthenticationFailed` if the check fails, and with `TooBusy` if the attempt waits too long. `TooBusy`
+   * never counts as a failure, even if `login` throws it.
    */
   async look<Result>({ address, user, isAtOnce }: Attempt, login: () => Promise<Result>): Promise<Result> {
     const beganMs = this.#clock.monotonicMs()
@@ -104,7 +128,10 @@ export class LoginBrakes {
     }
   }
 
-  /** The same of what guesses nothing: it has no turn and costs its address none, and only its failure waits. */
+  /**
+   * Runs a check that cannot be a password guess. It is not queued and adds no delay to its address. A failure is still
+   * reported only after the failure delay.
+   */
   async lookFreely<Result>(login: () => Promise<Result>): Promise<Result> {
     const beganMs = this.#clock.monotonicMs()
     try {
@@ -124,25 +151,25 @@ export class LoginBrakes {
     if (leftMs > 0) await sleep(this.#clock, leftMs)
   }
 
-  /** Whether somebody guesses there. */
+  /** Whether the address seems to be guessing passwords. */
   #isBraked(address: string): boolean {
     const [oldest] = this.#lines.get(address)?.waiting ?? []
     return oldest !== undefined && this.#clock.monotonicMs() - oldest.sinceMs >= brakedMs
   }
 
-  /** Whether a login has failed from there lately. */
+  /** Whether an authentication from this address has failed recently. */
   hasFailed(address: string): boolean {
     const line = this.#lines.get(address)
     return line !== undefined && this.#clock.monotonicMs() - line.paidAtMs < failureMsMax
   }
 
-  /** Whether somebody seems to guess the password of that name from there. */
+  /** Whether this address seems to be guessing this user's password. */
   isGuessed(address: string, user: string): boolean {
     const line = this.#lines.get(address)
     return line !== undefined && this.#failuresOf(line, user) >= oftenWrong
   }
 
-  /** That one more has failed under a name. */
+  /** Records a failure for a user name. */
   #note(address: string, user: string): Line {
     const nowMs = this.#clock.monotonicMs()
     const line = this.#lines.get(address) ?? {
@@ -158,7 +185,7 @@ export class LoginBrakes {
     return line
   }
 
-  /** Those whose last failure counts no more. */
+  /** Drops the addresses whose last failure has expired. */
   #forgetOld(): void {
     for (;;) {
       const [address, line] = this.#lines.oldest ?? []
@@ -168,7 +195,10 @@ export class LoginBrakes {
     }
   }
 
-  /** Resolves when a login may be looked at, with what is to be called when it has been. Rejects when that takes too long. */
+  /**
+   * Waits until the attempt may be checked. Resolves to a function that the caller must call after the check. Rejects
+   * if the wait is too long.
+   */
   async #turn(address: string, user: string): Promise<() => void> {
     const line = this.#lines.get(address)
     if (line === undefined) return nothing
@@ -187,7 +217,7 @@ export class LoginBrakes {
     this.#goOn(line)
   }
 
-  /** Lets the next one go, or looks again when there is something to do. */
+  /** Rejects attempts that have waited too long and starts the next one. If none can start yet, sets a timer. */
   #goOn(line: Line): void {
     line.timer?.cancel()
     line.timer = null
@@ -209,7 +239,10 @@ export class LoginBrakes {
     next?.go()
   }
 
-  /** The newest of those, so that who has waited longest is not in vain. */
+  /**
+   * Rejects an attempt for the user name with the most failures. It picks the newest, so that the longest wait is not
+   * wasted.
+   */
   #refuseWorst(line: Line): void {
     const failures = line.waiting.map(({ user }) => this.#failuresOf(line, user))
     const [worst] = line.waiting.splice(failures.lastIndexOf(Math.max(...failures)), 1)

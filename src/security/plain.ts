@@ -1,4 +1,7 @@
-/** PLAIN (RFC 4616): the name and the password as they are, so for where nobody listens only. */
+/**
+ * SASL/PLAIN (RFC 4616). The user name and the password are sent in cleartext, so it is only for connections that
+ * cannot be eavesdropped on.
+ */
 import { AuthenticationFailed } from './authentication.ts'
 
 /** Reads the client's one message. Throws `AuthenticationFailed`. */
@@ -10,8 +13,8 @@ export function readPlain(message: Buffer): { readonly user: string; readonly pa
   return { user, password }
 }
 
-/** Who it is about, whether or not the rest is as it has to be. */
+/** The user name in a PLAIN message, even if the rest is malformed. */
 export const userInPlain = (message: Buffer) => message.toString('utf8').split('\0')[1] ?? ''
 
-/** Kafka's words, for a name that there is not, too. One for all, as with SCRAM. */
+/** Kafka's error message, also used for an unknown user. It is a shared instance, as with SCRAM. */
 export const wrongPassword = new AuthenticationFailed('Authentication failed: Invalid username or password')

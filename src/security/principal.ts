@@ -1,17 +1,17 @@
-/** Whom rules speak of: `User:` and a name, however somebody came by it. */
+/** Principals as ACLs name them: `User:` followed by a name, whichever way the client authenticated. */
 const prefix = 'User:'
 
 export type Principal = string
 
 export const principalOf = (user: string): Principal => prefix + user
 
-/** Null for a principal of another type, of which there are none here but in rules. */
+/** Returns null for a principal of another type. Such principals occur only in ACLs. */
 export const userOf = (principal: Principal): string | null =>
   principal.startsWith(prefix) ? principal.slice(prefix.length) : null
 
-/** Who has not logged in. */
+/** The principal of an unauthenticated client. */
 export const anonymous = principalOf('ANONYMOUS')
-/** In rules: whoever it is. */
+/** In an ACL, matches every principal. */
 export const everyone = principalOf('*')
 
 /** The names of a client. */

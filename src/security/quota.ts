@@ -1,6 +1,11 @@
-/** Quotas as Apache Kafka has them: limits for a user, a client id, both together or an address; the nearest to a client holds. */
+/**
+ * Quotas as in Apache Kafka: limits for a user, a client id, the pair of both, or an IP address. The most specific
+ * match applies.
+ */
 export type QuotaEntityType = 'user' | 'client-id' | 'ip'
-/** Each by its type; null is the default, for whoever has none of his own. */
+/**
+ * Maps each entity type to a name. Null is the default entity, which applies to clients without a quota of their own.
+ */
 export type QuotaEntity = ReadonlyMap<QuotaEntityType, string | null>
 
 export const quotaKeys = [
@@ -16,9 +21,9 @@ const entityTypes: readonly QuotaEntityType[] = ['user', 'client-id', 'ip']
 export const isQuotaEntityType = (type: string): type is QuotaEntityType =>
   entityTypes.includes(type as QuotaEntityType)
 
-/** Those of an address; all others are of users and client ids. */
+/** The only quota for IP addresses. All others are for users and client ids. */
 export const quotaKeyOfAddresses = 'connection_creation_rate' satisfies QuotaKey
-/** Of which there may be half a one. */
+/** The quotas whose values may be fractional. */
 export const fractionalQuotas: ReadonlySet<string> = new Set<QuotaKey>([
   'request_percentage',
   'controller_mutation_rate',
@@ -29,7 +34,9 @@ export interface Quotas {
   readonly limits: ReadonlyMap<string, number>
 }
 
-/** The same for equal entities only, in whatever order their parts come. */
+/**
+ * A key for an entity, independent of the order of its parts. Two entities have the same key only if they are equal.
+ */
 export function textOfEntity(entity: QuotaEntity): string {
   return JSON.stringify(entityTypes.filter(type => entity.has(type)).map(type => [type, entity.get(type) ?? null]))
 }

@@ -1,11 +1,12 @@
 /**
- * How much a client used lately, as Apache Kafka measures it: in samples of `sampleMs`, of which the newest `samples` count. A client that was
- * idle is taken for one that was there all the time, so that a first large batch is no offence.
+ * Measures a client's recent usage as Apache Kafka does: in windows of `sampleMs`, of which the newest `samples` count.
+ * The rate of a previously idle client is averaged over the whole period, so a large first batch does not violate the
+ * quota.
  */
 export interface Meter {
-  /** Something was used. */
+  /** Records usage. */
   note(amount: number, nowMs: number, perSecond: number): void
-  /** How long the client has to be quiet to come down to `perSecond`. */
+  /** The throttle time: how long the client must pause for its rate to fall to `perSecond`. */
   excessMs(perSecond: number, nowMs: number): number
   isIdle(nowMs: number): boolean
 }

@@ -1,6 +1,7 @@
 /**
- * SCRAM (RFC 5802, RFC 7677) as a server speaks it: the client shows that it knows the password, and neither says it. What is kept of
- * a password are two keys, from which nobody can log in. Names and passwords are taken as UTF-8 as they are, as Apache Kafka does.
+ * The server side of SCRAM (RFC 5802, RFC 7677). The client proves that it knows the password, and neither side sends
+ * it. The server stores only two derived keys, which are not enough to authenticate. User names and passwords are used
+ * as UTF-8 without normalization, as in Apache Kafka.
  */
 import { createHmac, createSecretKey, hash, pbkdf2, timingSafeEqual } from 'node:crypto'
 import type { Random } from '../io/random.ts'
@@ -9,7 +10,7 @@ import { AuthenticationFailed, type SaslMechanism } from './authentication.ts'
 export type ScramMechanism = Extract<SaslMechanism, `SCRAM-${string}`>
 export const scramMechanisms: readonly ScramMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 
-/** What is kept of a password. */
+/** The stored form of a password. */
 export interface ScramCredential {
   readonly salt: Buffer
   readonly iterations: number
@@ -17,7 +18,7 @@ export interface ScramCredential {
   readonly serverKey: Buffer
 }
 
-/** Of new passwords. */
+/** The salt length and the iteration count for new passwords. */
 export const saltBytes = 24
 export const iterationsOfNew = 8_192
 /** Kafka's bounds. */
@@ -27,10 +28,10 @@ export const iterationsMax = 16_384
 const hashes = { 'SCRAM-SHA-256': 'sha256', 'SCRAM-SHA-512': 'sha512' } as const
 const keyBytes = { 'SCRAM-SHA-256': 32, 'SCRAM-SHA-512': 64 } as const
 
-/** How long the keys of a mechanism are. */
+/** The length of a mechanism's keys, in bytes. */
 export const keyLengthOf = (mechanism: ScramMechanism): number => keyBytes[mechanism]
 
-/** The slow part, off the event loop. */
+/** Derives the salted password with PBKDF2. This is the slow part, so it runs off the event loop. */
 export function saltPassword(
   mechanism: ScramMechanism,
   password: string,
@@ -43,7 +44,7 @@ export function saltPassword(
   return promise
 }
 
-/** What is kept of a password that was salted. */
+/** Derives the stored credential from a salted password. */
 export function credentialOf(
   mechanism: ScramMechanism,
   salted: Buffer,
@@ -55,13 +56,16 @@ export function credentialOf(
 
 export interface ScramOptions {
   readonly mechanism: ScramMechanism
-  /** The server's part of the nonce, drawn for this exchange: printable ASCII without a comma. */
+  /** The server's part of the nonce, random for each exchange: printable ASCII without a comma. */
   readonly nonce: string
-  /** Of somebody who is not there a credential that nobody can use: the exchange goes on as with anybody. */
+  /**
+   * Returns a user's credential. For an unknown user it returns a fake one that no password matches, so the exchange
+   * proceeds as for any user.
+   */
   credential(user: string): ScramCredential
 }
 
-/** The two steps of one login. Throws `AuthenticationFailed`. */
+/** The two steps of one SCRAM authentication. Both throw `AuthenticationFailed`. */
 export class ScramServer {
   readonly #options: ScramOptions
   #first: FirstRound | null = null
@@ -70,7 +74,7 @@ export class ScramServer {
     this.#options = options
   }
 
-  /** Answers the client's first message with the salt. */
+  /** Responds to the client's first message with the nonce, the salt and the iteration count. */
   challenge(clientFirst: Buffer): Buffer {
     const { mechanism, nonce } = this.#options
     const message = clientFirstPattern.exec(textOf(clientFirst))
@@ -85,7 +89,7 @@ export class ScramServer {
     return Buffer.from(answer)
   }
 
-  /** Checks the client's proof, and answers with the server's. */
+  /** Verifies the client's proof, and responds with the server's signature. */
   conclude(clientFinal: Buffer): { readonly user: string; readonly toClient: Buffer } {
     const { mechanism } = this.#options
     const first = this.#first
@@ -93,8 +97,8 @@ export class ScramServer {
     if (first === null || message === null) throw refusals[mechanism]
     this.#first = null
     const [, withoutProof = '', binding = '', nonce = '', proof = ''] = message
-    // The nonce makes the proof good for this exchange only, the header shows that nobody took a mechanism out of the list.
-    // librdkafka before 2.6.1 has its own part of the nonce twice, which is under the proof as well.
+    // The nonce binds the proof to this exchange. The echoed header shows that no attacker removed a mechanism from the
+    // list. librdkafka before 2.6.1 repeats its own part of the nonce. That is accepted, since the proof covers it too.
     const isNonce = nonce === first.nonce || nonce === first.clientNonce + first.nonce
     const isThisExchange = isNonce && binding === Buffer.from(first.header).toString('base64')
     const { storedKey, serverKey } = first.credential
@@ -112,32 +116,44 @@ interface FirstRound {
   readonly credential: ScramCredential
   readonly clientNonce: string
   readonly nonce: string
-  /** How the client's first message began: whether it would bind to TLS, and for whom it speaks. */
+  /** The GS2 header of the client's first message: its channel binding flag and authorization id. */
   readonly header: string
   readonly messages: string
 }
 
-/** `n,,n=alice,r=…`; extensions may follow. Binding to TLS (`p=`) is not offered, and a client that insists on it is refused. */
+/**
+ * `n,,n=alice,r=…`, optionally followed by extensions. Channel binding (`p=`) is not offered, and a client that
+ * requires it is rejected.
+ */
 const clientFirstPattern = /^([ny],(?:a=([^,]+))?,)(n=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)(?:,[A-Za-z]=[^,]*)*)$/
 /** `c=biws,r=…,p=…` */
 const clientFinalPattern = /^(c=([A-Za-z0-9+/=]+),r=([\x21-\x2b\x2d-\x7e]+)(?:,[A-Za-z]=[^,]*)*),p=([A-Za-z0-9+/=]+)$/
 
 const textOf = (message: Buffer) => message.toString('utf8')
 
-/** A comma and an equals sign are written `=2C` and `=3D`; null for any other. */
+/**
+ * Decodes a user name, in which `=2C` stands for a comma and `=3D` for an equals sign. Returns null for any other
+ * escape.
+ */
 function nameOf(written: string): string | null {
   if (/=(?!2C|3D)/.test(written)) return null
   return written.replaceAll('=2C', ',').replaceAll('=3D', '=')
 }
 
-/** Kafka's words, and the same for whatever was wrong. Made once: to note where each was thrown costs more than to find out that it is due. */
+/**
+ * Kafka's error message, the same for every cause. The errors are created once, because capturing a stack trace costs
+ * more than the check itself.
+ */
 const refusalOf = (mechanism: ScramMechanism) =>
   new AuthenticationFailed(
     `Authentication failed during authentication due to invalid credentials with SASL mechanism ${mechanism}`,
   )
 const refusals = { 'SCRAM-SHA-256': refusalOf('SCRAM-SHA-256'), 'SCRAM-SHA-512': refusalOf('SCRAM-SHA-512') } as const
 
-/** The key as an object: of plain bytes Node finds out by an error that they are none, which takes longer than all the rest. */
+/**
+ * Passes the key as a `KeyObject`. Given raw bytes, Node detects their type through an internal error, which takes
+ * longer than the whole HMAC.
+ */
 export const hmacOf = (digest: 'sha256' | 'sha512', key: Buffer, message: string): Buffer =>
   createHmac(digest, createSecretKey(key)).update(message).digest()
 
@@ -145,14 +161,14 @@ const hmac = (mechanism: ScramMechanism, key: Buffer, message: string) => hmacOf
 
 const hashOf = (mechanism: ScramMechanism, bytes: Buffer) => hash(hashes[mechanism], bytes, 'buffer')
 
-/** As long as the key; of a proof that is too short or too long nothing comes that fits. */
+/** The result always has the key's length. A proof of the wrong length gives zeros, which match no stored key. */
 function exclusiveOr(proof: Buffer, signature: Buffer): Buffer {
   const result = Buffer.alloc(signature.length)
   if (proof.length === signature.length) for (let i = 0; i < result.length; i++) result[i] = proof[i]! ^ signature[i]!
   return result
 }
 
-/** What is kept of a new password: for every mechanism, with salts that `random` draws. */
+/** Derives the stored credentials of a new password for every SCRAM mechanism, with salts from `random`. */
 export function keysOf(password: string, random: Random): Promise<(ScramCredential & { mechanism: ScramMechanism })[]> {
   return Promise.all(
     scramMechanisms.map(async mechanism => {

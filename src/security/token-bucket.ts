@@ -1,12 +1,13 @@
 /**
- * How much a client may do of what is dear, as Apache Kafka counts changes of topics: it saves up for as long as all samples last, and may
- * overdraw that once. Then it waits until it has paid.
+ * A token bucket for expensive operations, like Kafka's quota on topic changes (`controller_mutation_rate`). A client
+ * accumulates tokens for up to the length of all sample windows, and may overdraw once. It is then throttled until the
+ * balance is back at zero.
  */
 import type { Meter, MeterSettings } from './rate-meter.ts'
 
 export class TokenBucket implements Meter {
   readonly #savingMs: number
-  /** What is left, from below zero to all that can be saved; as it was then. */
+  /** The balance at time `#thenMs`. It ranges from negative values up to the bucket's capacity. */
   #tokens = Number.POSITIVE_INFINITY
   #thenMs = 0
 

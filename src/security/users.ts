@@ -1,6 +1,6 @@
 /**
- * Logins of users by their passwords. Of somebody who is not there everything takes as long and sounds the same as of somebody with
- * another password: his salt is made up, always the same one.
+ * Authenticates users by password. An unknown user gets the same responses and timing as a known user with a wrong
+ * password. Its salt is fake, but always the same.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { NewestMap } from '../base/newest-map.ts'
@@ -31,13 +31,13 @@ import {
   scramMechanisms,
 } from './scram.ts'
 
-/** What is known of a user; another object as soon as anything of it changes. */
+/** A user's credentials. Any change produces a new object, so they can be compared by identity. */
 export type UserCredentials = Readonly<Partial<Record<ScramMechanism, ScramCredential>>>
 
-/** The users as they are now. */
+/** The current users, by name. */
 export type Users = Pick<ReadonlyMap<string, { readonly credentials: UserCredentials }>, 'get' | 'size' | 'values'>
 
-/** Who is behind a token: OAUTHBEARER. */
+/** Validates OAUTHBEARER tokens and maps them to principals. */
 export interface Tokens {
   /** Rejects with `AuthenticationFailed`. */
   check(token: string): Promise<{ readonly principal: string; readonly expiresAtMs: number }>
@@ -50,41 +50,55 @@ export interface UserAuthenticatorOptions {
   /** `connection.failed.authentication.delay.ms` */
   readonly failureDelayMs: number
   readonly tokens?: Tokens | null
-  /** Told of every login that is refused, at whatever door; `why` is what the client hears. */
+  /** Called for every failed authentication, on any listener. `why` is the message that the client receives. */
   readonly onRefusal?: (address: string, why: string) => void
 }
 
 const nonceBytes = 24
-/** Chance is drawn for so many logins at once: a call costs more than its bytes. */
+/** Random bytes are generated for this many nonces at once, because the call costs more than its bytes. */
 const noncesDrawn = 100
-/** Passwords that were right, so that a client that shows one with every request does not cost a hash each time. */
+/**
+ * The size of the cache of verified passwords. With it, a client that sends its password with every request does not
+ * cost a PBKDF2 hash each time.
+ */
 const rememberedMax = 1_000
 const regularsMax = 10_000
-/** Passwords that wait to be hashed: they take a thread that syncs need, too, so one at a time does. */
+/**
+ * The most passwords that may wait to be hashed. They are hashed one at a time, because hashing uses the same thread
+ * pool as fsync.
+ */
 const hashingMax = 200
-/** Of one address; and of one from which a login has failed lately: who guesses from there leaves room for the others. */
+/**
+ * The limit for one address, and a lower one for an address with a recent failure, so that a guessing client leaves
+ * capacity for the others.
+ */
 const hashingPerAddressMax = 100
 const hashingPerGuesserMax = 20
 
 export class UserAuthenticator implements Authenticator {
   readonly #options: UserAuthenticatorOptions
   readonly #brakes: LoginBrakes
-  /** Of the passwords that are remembered only what this key makes of them. */
+  /** The HMAC key for the cache of verified passwords, which holds only their HMACs. */
   readonly #memoryKey: Buffer
-  /** For the nonces of the next logins. */
+  /** Random bytes for the nonces of the next SCRAM exchanges. */
   #chance: Buffer = Buffer.alloc(0)
   readonly #remembered = new NewestMap<string, { readonly known: UserCredentials; readonly mark: Buffer }>(
     rememberedMax,
   )
-  /** Who has logged in from where: he does not wait for what others of his address have done. */
+  /**
+   * Pairs of user and address that have authenticated before. These skip the queue that other clients' failures cause
+   * at the same address.
+   */
   readonly #regulars = new NewestMap<string, true>(regularsMax)
-  /** Passwords that are being hashed: of all connections of a client, which come at once after a restart, one waits for its turn. */
+  /**
+   * Password checks in progress. All connections of a client arrive at once after a restart, and share one queued hash.
+   */
   readonly #checks = new Map<
     string,
     { readonly known: UserCredentials | undefined; readonly isRight: Promise<boolean> }
   >()
   #hashing: Promise<unknown> = Promise.resolve()
-  /** By address. */
+  /** The number of passwords that wait to be hashed, by address. */
   readonly #waiting = new Map<string, number>()
   #waitingCount = 0
 
@@ -137,7 +151,7 @@ export class UserAuthenticator implements Authenticator {
     let isChallenged = false
     return {
       next: message => {
-        // Nothing is tried by the first message, and it says who comes.
+        // Only the second message is throttled. The first tests no password, and only names the user.
         if (isChallenged) return this.#braked(place, user, () => conclude(message))
         isChallenged = true
         return this.#free(place, () => challenge(message))
@@ -169,8 +183,9 @@ export class UserAuthenticator implements Authenticator {
   }
 
   /**
-   * A regular is looked at before it is his address's turn, as long as few have failed under his name; whoever fails hears the same after the same
-   * time, regular or not. `user` is empty where nobody is named.
+   * Runs a password check through the throttle. A user who has authenticated from this address before skips the queue,
+   * unless the name has had many failures. A failure has the same message and timing either way. `user` is empty if the
+   * attempt names no user.
    */
   #braked<Result>(place: LoginPlace, user: string, login: () => Promise<Result>): Promise<Result> {
     const { address } = place
@@ -180,7 +195,7 @@ export class UserAuthenticator implements Authenticator {
     return this.#told(place, this.#brakes.look({ address, user: mark, isAtOnce }, login))
   }
 
-  /** What guesses nothing: a first message, and a token, which cannot be guessed. */
+  /** Runs an unthrottled check that cannot be a guess: SCRAM's first message, or a signed token. */
   #free<Result>(place: LoginPlace, login: () => Promise<Result>): Promise<Result> {
     return this.#told(place, this.#brakes.lookFreely(login))
   }
@@ -232,7 +247,7 @@ export class UserAuthenticator implements Authenticator {
     return this.#loggedIn(user, 'PLAIN', place)
   }
 
-  /** Of a stranger's password the answer means nothing, and takes as long. */
+  /** Verifies a password. For an unknown user the check takes just as long, and its result is meaningless. */
   async #isRight(user: string, password: string, known: UserCredentials | undefined, place: LoginPlace) {
     const example = known ?? this.#example()
     const mechanism = scramMechanisms.find(one => example[one] !== undefined) ?? 'SCRAM-SHA-256'
@@ -243,7 +258,8 @@ export class UserAuthenticator implements Authenticator {
 
   async #hashInTurn({ address }: LoginPlace, hash: () => Promise<Buffer>): Promise<Buffer> {
     const fromThere = this.#waiting.get(address) ?? 0
-    // Many addresses that guess leave room for those that do not.
+    // Addresses with recent failures get only half of the queue, so that many guessing addresses leave capacity for the
+    // others.
     const hasFailed = this.#brakes.hasFailed(address)
     const waitingMax = hasFailed ? hashingMax / 2 : hashingMax
     if (this.#waitingCount >= waitingMax || fromThere >= (hasFailed ? hashingPerGuesserMax : hashingPerAddressMax))
@@ -263,8 +279,8 @@ export class UserAuthenticator implements Authenticator {
   }
 
   /**
-   * For somebody without a credential one that looks like the others. It is made of another user's keys, which every node has and
-   * nobody else, so that it is the same one tomorrow and on all nodes.
+   * Builds a realistic fake credential for a user who has none. It is derived from another user's keys, which all nodes
+   * have and no outsider does. It is therefore stable over time and the same on every node.
    */
   #madeUp(user: string, mechanism: ScramMechanism): ScramCredential {
     const example = this.#example()
@@ -279,7 +295,7 @@ export class UserAuthenticator implements Authenticator {
     }
   }
 
-  /** The first user there is. */
+  /** The first user's credentials, as the model for fake ones. */
   #example(): UserCredentials {
     const [first] = this.#options.users().values()
     return first?.credentials ?? {}
@@ -292,7 +308,10 @@ function uncheckable(cause: unknown): TooBusy {
   return new TooBusy(`The credentials could not be checked (${code ?? name}); try again later`, { cause })
 }
 
-/** What stands for a name where it is remembered: short, and without the message it came in, which V8 keeps behind a piece of it. */
+/**
+ * The hash under which a name is cached. It is short, and does not retain the request: V8 keeps a whole string alive
+ * for a slice of it.
+ */
 const markOf = (name: string) => hash('sha256', name, 'base64')
-/** Of a user and an address, as they are remembered together. */
+/** The key in `#regulars` for a user and an address. */
 const regularOf = ({ address }: LoginPlace, user: string) => markOf(`${user} at ${address}`)

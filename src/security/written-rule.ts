@@ -1,8 +1,11 @@
-/** Rules as people write them: who may do what with which things. Kafka has an entry for each operation on each of them. */
+/**
+ * ACLs in the short form that users write: one principal with several operations and resources. Kafka has one ACL for
+ * each combination of operation and resource.
+ */
 import { type Acl, clusterResource, everywhere, operations, patternTypes, permissions, resourceTypes } from './acl.ts'
 import { principalOf } from './principal.ts'
 
-/** Each is there by its name, if at all. */
+/** The resources that an ACL names. Each is optional. */
 export interface NamedResources {
   readonly topic?: string
   readonly group?: string
@@ -11,10 +14,10 @@ export interface NamedResources {
 }
 
 export interface WrittenRule extends NamedResources {
-  /** A name, or with its type as in `User:alice`. */
+  /** A user name, or a full principal such as `User:alice`. */
   readonly user: string
   readonly operations: readonly number[]
-  /** The names are how those of the things begin. */
+  /** If true, the resource names are prefixes. */
   readonly isPrefix?: boolean
   readonly isDenied?: boolean
   readonly host?: string
@@ -48,7 +51,7 @@ export function resourcesOf({ topic, group, transactionalId, cluster = false }: 
 
 export const writtenPrincipal = (user: string) => (user.includes(':') ? user : principalOf(user))
 
-/** In lower case, with `-` between words. */
+/** Converts a constant's name to lowercase, with `-` between words. */
 export const written = (name: string) => name.toLowerCase().replaceAll('_', '-')
 
 export const writtenOperations: readonly string[] = Object.keys(operations).map(written)
@@ -57,7 +60,7 @@ type Written<Name extends string> = Name extends `${infer First}_${infer Rest}`
   ? `${Lowercase<First>}-${Written<Rest>}`
   : Lowercase<Name>
 
-/** Null where there is none of that name. */
+/** Returns null if no operation has this name. */
 export function operationOf(word: string): number | null {
   // Kafka's tools write AlterConfigs, and its protocol ALTER_CONFIGS.
   const letters = (text: string) => text.trim().toLowerCase().replace(/[-_]/g, '')

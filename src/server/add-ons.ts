@@ -1,10 +1,11 @@
 /**
- * What a broker in a process of its own does by add-ons in C (`platform/native/add-on.ts`), as soon as this machine is found able to; until then, and else, it does
- * the same without them: io_uring for files (`tidelog.io.uring`), time slices (`tidelog.time.slices`), checksums (`tidelog.checksums.add.on`), and
- * records that go to consumers out of their files (`tidelog.fetch.sendfile`).
+ * Loads the native C add-ons (`platform/native/add-on.ts`) for a broker that runs in its own process. Each is used as
+ * soon as it is found to work on this machine. Until then, or if it does not work, the broker runs without it. The
+ * add-ons are io_uring for files (`tidelog.io.uring`), time slices (`tidelog.time.slices`), checksums
+ * (`tidelog.checksums.add.on`), and sendfile for fetches (`tidelog.fetch.sendfile`).
  *
- * When all have been tried, one line says which are in use, and why the others are not. An add-on that the operator has asked for also gets a line of
- * its own at once.
+ * When all have been tried, one log line says which are in use, and why the others are not. An add-on that the operator
+ * explicitly enabled also gets its own log line at once.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
@@ -16,7 +17,10 @@ import type { IoRing } from '../platform/native/io-ring.ts'
 import type { DataDirLock } from './data-dir/lock.ts'
 import type { Logger } from './logging/log.ts'
 
-/** A broker that lives no longer, as in a test, starts no compiler; and those who come first after a start have the processors. */
+/**
+ * Add-ons that the operator did not explicitly enable load after this delay. A short-lived broker, as in a test, then
+ * starts no compiler, and the first clients after a start have the CPUs.
+ */
 const unaskedAfterMs = 1_000
 
 type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing' | 'asksForSlices'>
@@ -26,7 +30,7 @@ const names = ['io_uring', 'time slices', 'checksums', 'sendfile'] as const
 type Name = (typeof names)[number]
 
 export class AddOns {
-  /** Null where nobody wants that. */
+  /** The files for sendfile. Null if sendfile is disabled. */
   readonly lent: LentFiles | null
   readonly #settings: Settings
   readonly #lock: DataDirLock
@@ -39,7 +43,7 @@ export class AddOns {
   #beginning: Promise<unknown> = Promise.resolve()
   #ring: IoRing | null = null
 
-  /** `lock` is held until this is closed. */
+  /** The caller must hold `lock` until this object is closed. */
   constructor(settings: Settings, dataDir: string, lock: DataDirLock, log: Logger) {
     this.#dataDir = dataDir
     this.#settings = settings
@@ -55,12 +59,12 @@ export class AddOns {
 
   readonly calls = (): FileCalls => this.#ring ?? threadCalls
 
-  /** What the start waits for, before it opens the data directory. */
+  /** The part that startup must await before it opens the data directory. */
   async prepare(signal: AbortSignal): Promise<void> {
     if (this.#settings.ioRing === 'on') await this.#openRing(signal)
   }
 
-  /** Returns at once. */
+  /** Starts loading the add-ons in the background. */
   begin(): void {
     this.#beginning = Promise.all([this.lent === null || this.#lend(this.lent), this.#beginUnasked()]).then(() =>
       this.#report(),
@@ -73,7 +77,7 @@ export class AddOns {
     await this.#ring?.close()
   }
 
-  /** One after the other: each starts a process. */
+  /** Loads the default add-ons one at a time, because each starts a process. */
   async #beginUnasked(): Promise<void> {
     const { signal } = this.#stopping
     if (!(await sleep(unaskedAfterMs, true, { signal }).catch(() => false))) return
@@ -97,7 +101,7 @@ export class AddOns {
 
   async #openRing(signal: AbortSignal): Promise<void> {
     const isAsked = this.#settings.ioRing === 'on'
-    // The kernel may also refuse a ring that has been working.
+    // Also called later, if the kernel rejects a ring that has been working.
     const tell = (why: string) => {
       this.#unused.set('io_uring', why)
       const line = `files are read and written by threads, without io_uring: ${why}`
@@ -125,12 +129,12 @@ export class AddOns {
       files.begin(send)
       this.#log.info('old records go to consumers by sendfile')
     } catch (error) {
-      // An update may have taken the program's files away under it.
+      // The import can fail if an upgrade has removed the running program's files.
       this.#noSendFile((error as Error).message)
     }
   }
 
-  /** The operator has not asked for it, so to do without is no warning. */
+  /** Loads a default add-on. A failure logs no warning, because the operator did not explicitly enable it. */
   async #use(name: Name, load: () => Promise<(options: LoadOptions) => Promise<boolean>>): Promise<void> {
     const tell = (why: string) => void this.#unused.set(name, why)
     try {

@@ -1,6 +1,7 @@
 /**
- * What lies behind the doors: the storage engine on a disk, and the broker on the engine. Opened in that order, closed in the
- * reverse. Who listens in front is `server.ts`' matter, or that of a program with the broker inside.
+ * The part of a node behind its listeners: the storage engine on a disk, and the broker on top of the engine. They are
+ * opened in that order and closed in reverse. The listeners belong to `server.ts`, or to the program that embeds the
+ * broker.
  */
 
 import type { BrokerOptions } from '../assembly/broker.ts'
@@ -25,18 +26,18 @@ import { type Logger, RateLimitedLog } from './logging/log.ts'
 
 export interface BackendOptions extends Pick<BrokerOptions, 'intercept'> {
   readonly io: EngineIo
-  /** For error texts: `data directory ./data`. */
+  /** Names the storage in error messages, for example `data directory ./data`. */
   readonly place: string
   readonly configs: BrokerConfigs
   readonly sizes: LogStoreSettings
   readonly log: Logger
-  /** Everything must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
+  /** Called when the node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
   readonly onFatal: (error: Error) => void
-  /** The disk is full, with the reason; null when it has room again. */
+  /** Called with the reason when the disk is full, and with null when it has free space again. */
   readonly onDiskFull?: (why: string | null) => void
-  /** Users may have been removed. */
+  /** Called when users may have been removed. */
   readonly onUsersGone?: () => void
-  /** The node's place among others; left out for a node by itself. */
+  /** The node's cluster identity and peer connections. Undefined for a standalone broker. */
   readonly cluster?: ClusterPlace
   readonly role?: NodeRole | undefined
 }
@@ -57,7 +58,7 @@ export class Backend implements AsyncDisposable {
     this.#log = options.log.child({ component: 'cluster' })
   }
 
-  /** Recovers whatever the disk holds. */
+  /** Opens the engine and the broker, after crash recovery of the disk. */
   static async open(options: BackendOptions): Promise<Backend> {
     return new Backend(await openNode(options), options)
   }
@@ -78,8 +79,8 @@ export class Backend implements AsyncDisposable {
   }
 
   /**
-   * Takes part in the cluster, where clients reach this node at these addresses. Resolves when the others know this boot, and this node
-   * what they know; rejects when they refuse it.
+   * Registers this node with the cluster, advertising `addresses` to clients. Resolves when the cluster has registered
+   * this incarnation and the node has caught up with the metadata. Rejects if the cluster refuses the node.
    */
   async begin(addresses: readonly NodeAddress[]): Promise<void> {
     if (this.#options.cluster === undefined) return
@@ -93,22 +94,27 @@ export class Backend implements AsyncDisposable {
     await this.engine.whenAllVote()
   }
 
-  /** For the console. A member begins once its metadata is current: what it replays before that did not happen now. */
+  /**
+   * Starts recording activity for the console. A cluster node starts only once its metadata is current, so that
+   * replayed changes do not appear as new events.
+   */
   recordActivity(): void {
     this.broker.activity.start(this.engine, { version, memoryBytes: () => process.memoryUsage.rss() })
   }
 
-  /** Writers, coordinators and Raft's lead go to other nodes, while clients are still answered here. */
+  /**
+   * Moves partition leadership, coordinators and Raft leadership to other nodes, while this node still serves clients.
+   */
   async handOver(): Promise<void> {
     if (this.#options.cluster !== undefined) await this.#opened.node.handOver()
   }
 
-  /** Into the log: what a request failed with that is not its client's doing. */
+  /** Logs a request failure that is not the client's fault. */
   reportFault(error: unknown, request: RequestFacts): void {
     reportFault(this.#opened.faults, error, request)
   }
 
-  /** Answers what waits, then makes durable what is in flight. */
+  /** Responds to waiting requests, then makes in-flight writes durable. */
   close(): Promise<void> {
     return whileAlive(() => this.#opened.node.close())
   }
@@ -118,7 +124,7 @@ export class Backend implements AsyncDisposable {
   }
 }
 
-/** Topics may use it. */
+/** Marks tiered storage as available to topics. */
 function withStore(configs: BrokerConfigs): BrokerConfigs {
   const facts = () => new Map([...configs.facts(), ['remote.log.storage.system.enable', 'true']])
   return { ...configs, hasStore: true, facts }
@@ -173,14 +179,14 @@ async function recover(forNode: NodeOptions, options: BackendOptions, log: Logge
   try {
     const engine = await whileAlive(() => openEngine(forNode))
     const tookMs = Math.round(io.clock.monotonicMs() - startedMs)
-    // A member knows its topics only when it has heard from the others (`begin`).
+    // A cluster node knows its topics only after it has caught up with the other nodes (`begin`).
     log.info({ place, ...(cluster === undefined && { topics: engine.topics().length }), tookMs }, 'storage is open')
     if (cluster === undefined) warnOfRelaxedTopics(log, engine)
     if (cluster === undefined) logDynamicConfigs(log, engine)
     else warnOfChangedOptions(parent, engine, options)
     return engine
   } catch (error) {
-    // Only a first start ends like this: any other waits for room.
+    // Only a first start fails on a full disk. Later starts wait for free space.
     if (isDiskFull(error))
       throw new TidelogError('DISK_FULL', `${place}: the disk is full; free some space, then start again`, error)
     if (error instanceof TidelogError || isFatal(error)) throw error
@@ -199,7 +205,7 @@ function warnOfChangedOptions(
     log.warn({ component: 'cluster' }, warning)
 }
 
-/** Said at every start: these topics were allowed to lose acknowledged records. */
+/** Logged at every start, because these topics may lose acknowledged records. */
 function warnOfRelaxedTopics(log: Logger, engine: Engine): void {
   const topics = engine.topics().filter(({ settings }) => settings.flush === 'relaxed')
   if (topics.length === 0) return
@@ -210,7 +216,7 @@ function warnOfRelaxedTopics(log: Logger, engine: Engine): void {
   )
 }
 
-/** Said at every start: an operator who changes one of these with `--set` sees no effect. */
+/** Logged at every start, because changing one of these configs with `--set` has no effect. */
 function logDynamicConfigs(log: Logger, engine: Engine): void {
   const { node, cluster } = engine.brokerConfigs.of(engine.nodeId)
   const configs = Object.fromEntries([...cluster, ...node])

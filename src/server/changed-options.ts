@@ -1,10 +1,10 @@
-/** A restart may change a node's roles and rack. An option that was only forgotten does the same, so the change is logged. */
+/** A restart may change a node's roles and rack. Forgetting an option has the same effect, so the change is logged. */
 import type { NodeRole } from '../cluster/record-tables.ts'
 
 interface Placement {
-  /** Left out for both. */
+  /** Undefined if the node has both roles. */
   readonly role?: NodeRole | undefined
-  /** '' for none. */
+  /** Empty if the node has no rack. */
   readonly rack: string
 }
 

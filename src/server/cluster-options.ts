@@ -13,22 +13,25 @@ import type { ClusterSettings } from './settings/cluster-settings.ts'
 
 export interface ClusterOptions {
   readonly settings: ClusterSettings
-  /** In the place of clear text. */
+  /** The transport to use instead of plaintext. */
   readonly transport?: PeerTransport | undefined
-  /** The data directory, which is this process's already. */
+  /** The data directory, which this process has already locked. */
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** For people, at each change: what has to happen before the node can go on. Null: nothing any more. */
+  /**
+   * Called whenever the reason for waiting changes, with a description for the operator. Called with null when the wait
+   * is over.
+   */
   readonly onWait: (until: string | null) => void
-  /** The process is to end: nobody waits for others then. */
+  /** Aborted when the process shuts down, which ends any wait for other nodes. */
   readonly signal: AbortSignal
-  /** A directory that has lost state may go on (`lost-state.ts`). */
+  /** Allows a data directory that has lost state to continue (`lost-state.ts`). */
   readonly acceptDataLoss?: boolean
   /** With `--stateless`: decides what becomes of the data directory. */
   readonly stateless?: StatelessEntry | undefined
-  /** Rejects where a new node must not become a member after all. Until it registers, the cluster has only reserved its id. */
+  /** Rejects if a new node must not join after all. Until the node registers, the cluster has only reserved its id. */
   readonly checkAdmission?: (admitted: Admitted) => Promise<void>
 }
 

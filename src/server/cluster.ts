@@ -1,7 +1,7 @@
 /**
- * A node's way into its cluster, before anything else of it is opened: whatever it writes says which cluster it belongs to. It opens
- * the port for the other nodes, and knows its identity when it is done. What it returns then carries all that nodes say to each
- * other.
+ * Brings a node into its cluster. This runs before anything else is opened, because everything that the node writes
+ * names its cluster. It opens the peer port and determines the node's identity. The returned connections then carry all
+ * traffic between nodes.
  */
 
 import type { NodeId } from '../base/ids.ts'
@@ -31,23 +31,26 @@ import { PeerNeighbors } from './peers/neighbors.ts'
 import { type PeerIdentity, type PeerParts, Peers } from './peers/network.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
-/** The other nodes, whatever lies between. */
+/** The connections to the other nodes, over any transport. */
 export type PeerLinks = Pick<Peers, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
   Partial<Pick<Peers, 'refuseDisks' | 'complaints'>>
 
 export interface ClusterPlace {
   readonly identity: NodeIdentity
-  /** Answers who asks; `open` begins to talk. Closed by the caller. */
+  /** Already responds to handshakes. Regular traffic starts with `open`. The caller must close it. */
   readonly peers: PeerLinks
   /** For a stateless node. */
   readonly neighbors?: Neighbors
-  /** Where they are others than those of a node in production. */
+  /** Overrides the production settings of the node. */
   readonly settings?: NodeSettings
-  /** Lets other nodes join, and returns what has the connections follow the metadata. Left out where the nodes have no addresses. */
+  /**
+   * Lets other nodes join, and returns the `KnownNodes` that keeps the connections in line with the metadata. Undefined
+   * if the nodes have no addresses.
+   */
   readonly attach?: (engine: Engine, onFailure: (error: unknown) => void) => KnownNodes
 }
 
-/** Null when `signal` came first. */
+/** Resolves to null if `signal` aborts first. */
 export type EnterCluster = (options: ClusterOptions) => Promise<ClusterPlace | null>
 
 export async function enterCluster(options: ClusterOptions): Promise<(ClusterPlace & { peers: Peers }) | null> {
@@ -88,7 +91,7 @@ const firstNodeId = 1 as NodeId
 /** A cluster that does not admit a stateless node in this time may have restarted in a later era. */
 const statelessJoinMs = 15_000
 
-/** Rejects with the reason of the signal when that comes first. */
+/** Rejects with the signal's reason if it aborts first. */
 async function statelessIdentityOf(options: ClusterOptions, stateless: StatelessEntry): Promise<NodeIdentity> {
   const { settings, disk, random, clock, signal } = options
   const unknown = settings.nodeId === anyNode && settings.join === undefined ? firstNodeId : settings.nodeId
@@ -114,7 +117,9 @@ function listen(options: ClusterOptions, nodeId: NodeId, self: PeerParts['self']
   return Peers.listen(own, { clock, random, log, featureLevels, self, transport })
 }
 
-/** The port is open meanwhile, as the node is dialled back. */
+/**
+ * Joins the cluster through `contacts`. The peer port is open meanwhile, because the cluster connects back to the node.
+ */
 async function join(
   contacts: readonly Address[],
   options: ClusterOptions,
@@ -133,7 +138,7 @@ async function join(
   }
 }
 
-/** Tells `peers` of the nodes that this one knew when it last ran. False when `signal` came first. */
+/** Passes `peers` the nodes that this node knew when it last ran. Returns false if `signal` aborts first. */
 async function findOthers(
   peers: Peers,
   identity: NodeIdentity,
@@ -142,7 +147,8 @@ async function findOthers(
 ): Promise<boolean> {
   const { settings } = options
   if (saved !== null) peers.follow(saved, 'disk')
-  // A standalone node must not go on serving its own cluster as if it had joined.
+  // A standalone node that is started with `--join` must check with the contacts. It must not keep serving its own
+  // cluster as if it had joined.
   if (settings.join === undefined || (saved !== null && (identity.isGuest || saved.length > 0))) return true
   const found = await askContacts(settings.join, contact => askForCluster(peers, contact), options)
   if (found !== null) peers.follow(found.nodes, 'disk')
@@ -197,7 +203,10 @@ const introductionOf = (identity: NodeIdentity): PeerIdentity => ({
 const statelessFactsOf = (era: number, phase: StatelessFacts['phase']) =>
   era === notStateless ? {} : { stateless: { era, phase, isOverdue: false } }
 
-/** A cluster calls a node that it misses every second. A call to another machine may first hang for three. */
+/**
+ * How long a new node listens for an existing cluster. A cluster tries to connect to a missing node every second, but a
+ * connection attempt to another machine may first hang for three seconds.
+ */
 const listenMs = { local: 1_500, remote: 5_000 }
 
 async function firstIdentity(peers: Peers, options: ClusterOptions): Promise<NodeIdentity | null> {

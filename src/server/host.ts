@@ -1,4 +1,4 @@
-/** What differs between a broker in a process of its own and one inside a program (`embed/`). */
+/** The differences between a broker in its own process and one embedded in a program (`embed/`). */
 import type { Broker } from '../broker/broker.ts'
 import { nodeLogSettings } from '../engine/settings.ts'
 import type { Clock } from '../io/clock.ts'
@@ -12,19 +12,22 @@ import type { Service } from './net/connection.ts'
 import type { Settings } from './settings/types.ts'
 
 export interface Host {
-  /** Replaces the data directory of the settings; null to use that directory. */
+  /** A disk to use instead of the configured data directory. Null to use that directory. */
   readonly disk: Disk | null
   /** For the engine and the broker. Listeners always use the machine's clock. */
   readonly clock: Clock
   readonly sizes: LogStoreSettings
   /** Whether the add-ons in C may be compiled and loaded. */
   readonly usesAddOns: boolean
-  /** What stands between Kafka connections and the broker, which `Server.swap` may replace. */
+  /**
+   * Creates the service between Kafka connections and the broker. It takes a getter, because `Server.swap` may replace
+   * the broker.
+   */
   readonly service: (broker: () => Broker) => Service
-  /** The same for commands of the text protocol. */
+  /** Wraps each command of the text protocol, as `service` does for Kafka requests. */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
   readonly enterCluster: EnterCluster
-  /** False where the other nodes are in this process. */
+  /** False if the other nodes are in this process. */
   readonly peersUseSockets: boolean
 }
 

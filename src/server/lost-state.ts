@@ -1,4 +1,7 @@
-/** The start of a cluster node whose data directory is known to lack what it had confirmed. It takes part in nothing on that state. */
+/**
+ * Starts a cluster node whose data directory is known to lack data that it had acknowledged. The node must not take
+ * part in the cluster with that state.
+ */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import { lostStateText, rejoinAdvice } from '../cluster/refused-disk.ts'
@@ -10,7 +13,7 @@ import type { Peers } from './peers/network.ts'
 
 const askMs = 200
 
-/** Returns the identity with which the node goes on; null when `signal` came first. */
+/** Returns the identity with which the node continues, or null if `signal` aborts first. */
 export async function settleLostState(
   peers: Peers,
   identity: NodeIdentity,

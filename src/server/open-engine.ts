@@ -1,4 +1,7 @@
-/** The phases of a start that enter the cluster, recover the engine on its disk, and check the object store against it. */
+/**
+ * The startup phases that enter the cluster, recover the engine from its disk, and check the object store against the
+ * metadata.
+ */
 import { resolve } from 'node:path'
 import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
@@ -19,7 +22,7 @@ import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
 import type { StatelessNode } from './stateless.ts'
 
-/** Null for a standalone node. */
+/** Returns null for a standalone node. */
 export async function openCluster(
   { settings, host, log, health, signal, opened }: Startup,
   disk: Disk,
@@ -117,7 +120,10 @@ export class StoreCheck {
   readonly #parts: EngineParts
   /** Tiered storage starts when this resolves. */
   readonly #storeChecked = Promise.withResolvers<void>()
-  /** A member first has to learn from its cluster which store that uses. A new node becomes a member only with a usable store. */
+  /**
+   * Whether the store is checked before registration. An existing cluster node must first learn which store its cluster
+   * uses. A new node may register only with a usable store.
+   */
   readonly #checksStoreEarly: boolean
   #storeCheck: StartCheck | null = null
 
@@ -151,7 +157,10 @@ export class StoreCheck {
     if (settings.store === null) refuseWithoutStore(engine.node.metadata)
   }
 
-  /** Only a node that founds an ordinary cluster can have forgotten the flag: any other finds its mode in its directory or at its peers. */
+  /**
+   * Only a node that founds an ordinary cluster can have forgotten `--stateless`. Any other node learns its mode from
+   * its directory or its peers.
+   */
   async #warnOfStatelessCluster(engine: Engine): Promise<void> {
     const { settings, log } = this.#startup
     const { store } = this.#parts

@@ -1,4 +1,7 @@
-/** The phases of a start that open the ports for clients: HTTP first, so that it can report the progress; Kafka and text last. */
+/**
+ * The startup phases that open the client ports. HTTP opens first, so that it can report progress. Kafka and the text
+ * protocol open last.
+ */
 import { asError } from '../base/errors.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -31,12 +34,12 @@ import { TextServer } from './text/server.ts'
 /** How long requests in flight may take when the node stops. */
 const graceMsMax = 10_000
 
-/** Where clients connect, by the host that was configured; null for a listener that is disabled. */
+/** The listeners' addresses, with the configured host. Null for a disabled listener. */
 export interface Doors {
   readonly kafka: Address
   readonly text: Address | null
   readonly http: Address | null
-  /** Left out without `--metrics-port`. */
+  /** Undefined without `--metrics-port`. */
   readonly metrics?: Address
   /** Kafka's listeners besides the first, by name. */
   readonly more: ReadonlyMap<string, Address>
@@ -46,7 +49,7 @@ export interface Listeners extends HttpPorts {
   readonly doors: Doors
   readonly kafka: KafkaDoors
   readonly text: TextServer | null
-  /** For a node of a cluster, once it is registered: from now on clients are served. */
+  /** Starts serving clients. A cluster node calls it once it has registered. */
   readonly admit: () => Promise<unknown>
   /** Closes ports and connections without waiting for requests. */
   readonly abandon: () => Promise<unknown>
@@ -58,7 +61,10 @@ export interface ListenerParts extends HttpPorts {
   readonly backend: Backend
   readonly authenticator: Authenticator
   readonly sendsFiles: () => boolean
-  /** Asked when the listeners close: false where waiting for requests in flight would only delay their clients' retries. */
+  /**
+   * Called when the listeners close. Returns false if waiting for requests in flight would only delay their clients'
+   * retries.
+   */
   readonly canFinishRequests: () => boolean
   /** Called as soon as the Kafka listeners are bound. */
   readonly onKafka: (kafka: KafkaDoors) => void
@@ -70,7 +76,7 @@ export interface HttpPorts {
   readonly metrics: HttpServer | null
 }
 
-/** They answer only health checks until `openListeners`. */
+/** Opens the HTTP and metrics ports. They serve only health checks until `openListeners`. */
 export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPorts> {
   const { settings, log, loginLog, health, opened } = startup
   const { host, advertise, cluster, httpNames } = settings
@@ -78,7 +84,7 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPort
   const httpLog = new RateLimitedLog(log.child({ component: 'http' }), nodeClock)
   const hosts = new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames])
   const shared = { host, hosts, health, tls: tls.main, clock: nodeClock, log: httpLog, loginLog }
-  // First, so that the HTTP port gives way if this one is given its default number.
+  // Open the metrics port first, so that it wins if it is set to the default HTTP port.
   const metrics = await openOptional(settings.metricsPort ?? null, log, port =>
     HttpServer.open({ ...shared, port, isForMetrics: true }),
   )
@@ -120,7 +126,8 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
     onFatal,
   })
   parts.onKafka(kafka)
-  // Both at once: the requests of members that wait for their group are in flight until the broker answers them.
+  // Close both concurrently. Requests of group members that wait for a rebalance stay in flight until the closing
+  // broker responds to them.
   opened.defer(() => Promise.all([kafka.close(graceMs()), broker().close()]))
 
   const text = await openOptional(settings.textPort, log, port => openText(startup, parts, port, opensLater))
@@ -169,7 +176,7 @@ function openText(startup: Startup, parts: ListenerParts, port: number, opensLat
       frameBytesMin: 0,
       frameBytesMax: textFrameBytesMax,
       idleMsMax: connectionIdleMsMax,
-      // People type it.
+      // Longer than for Kafka, because users may type their credentials by hand.
       loginMsMax: 60_000,
     },
     requestBudgetBytesMax,
@@ -210,7 +217,7 @@ const basicRoutes = new RouteTable(false)
 /** A node whose console is off never loads the console's routes. */
 const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
 
-/** From now on HTTP answers more than health. Its routes are loaded by the first request for one. */
+/** Starts serving HTTP routes in addition to the health checks. The routes are loaded by the first request for one. */
 function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, text }: OpenDoors): LoopDelay {
   const { settings, host, log, onFatal, opened, startedAtMs } = startup
   const { http, metrics, backend, authenticator } = parts
@@ -270,7 +277,7 @@ interface CountedDoor {
   readonly connectionCount: number
 }
 
-/** By door; a closed one is left out. */
+/** Connection counts by listener. Disabled listeners are omitted. */
 function connectionsOf(doors: Readonly<Record<string, CountedDoor | null>>): Record<string, number> {
   const open = Object.entries(doors).filter(([, door]) => door !== null)
   return Object.fromEntries(open.map(([name, door]) => [name, door?.connectionCount ?? 0]))

@@ -1,4 +1,7 @@
-/** The phases of a start that prepare what the engine stores on: the data directory, the object store, and a restore from it. */
+/**
+ * The startup phases that prepare the engine's storage: the data directory, the object store, and a restore from that
+ * store.
+ */
 import { TidelogError } from '../base/errors.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
@@ -18,7 +21,10 @@ import { withJournalOn } from './data-dir/two-disks.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
 
-/** Checks and locks the data directory. Returns the add-ons, which live as long as the lock; null where the host uses none. */
+/**
+ * Checks and locks the data directory. Returns the add-ons, which stay open as long as the lock is held, or null if the
+ * host uses none.
+ */
 export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<AddOns | null> {
   if (host.disk !== null) return null
   const misplaced = checkJournalStore(settings)

@@ -1,4 +1,6 @@
-/** The phase of a start that reads certificates and keys, so that a wrong file is reported before any port is opened. */
+/**
+ * The startup phase that reads certificates and keys, so that an invalid file is reported before any port is opened.
+ */
 import { nodeClock } from '../platform/clock.ts'
 import { RateLimitedLog } from './logging/log.ts'
 import type { PeerTransport } from './peers/transport.ts'
@@ -8,9 +10,9 @@ import type { TlsCredentials } from './tls/credentials.ts'
 import { makeCertificate } from './tls/make-certificate.ts'
 
 export interface NodeTls {
-  /** For HTTP, the text protocol and other nodes; null without TLS. */
+  /** The credentials for HTTP, the text protocol and other nodes. Null without TLS. */
   readonly main: TlsCredentials | null
-  /** A Kafka listener may have its own. Each is opened once. */
+  /** Returns the credentials of a Kafka listener, which may have its own. Each set is loaded once. */
   readonly credentialsOf: (settings: TlsSettings) => Promise<TlsCredentials>
 }
 
@@ -33,8 +35,9 @@ export async function openTls({ settings, log, opened }: Startup): Promise<NodeT
 }
 
 /**
- * TLS between nodes; undefined for plain text. Without a CA no node could be identified by its certificate. Shards do without:
- * they share a secret, and the names in the certificate are for clients.
+ * The TLS transport between nodes, or undefined for plaintext. It needs a CA, without which no node could be identified
+ * by its certificate. Shards use plaintext: they share a secret, and the names in the certificate are meant for
+ * clients.
  */
 export async function peerTransport(
   { settings, host, log: parent }: Startup,

@@ -1,6 +1,6 @@
 /**
- * One broker put together, in phases: data directory, TLS and object store, cluster, engine, listeners. It is closed in reverse
- * order. HTTP opens early, so that it can report how far the start is.
+ * Assembles one broker in phases: data directory, TLS and object store, cluster, engine, listeners. It is closed in
+ * reverse order. HTTP opens early, so that it can report the progress of startup.
  */
 import { TidelogError } from '../base/errors.ts'
 import { Opened } from '../base/opened.ts'
@@ -35,11 +35,13 @@ const unregistered = 'the node has yet to register with the cluster'
 export interface ServerOptions extends Pick<BackendOptions, 'intercept'> {
   readonly settings: Settings
   readonly log: Logger
-  /** The process must end: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
+  /**
+   * Called when the process must exit: the disk failed, or an invariant is broken. Nothing is acknowledged after this.
+   */
   readonly onFatal: (error: Error) => void
-  /** Cancels the start: waiting for other nodes ends. */
+  /** Cancels startup, including any wait for other nodes. */
   readonly signal?: AbortSignal
-  /** A process of its own when left out. */
+  /** Defaults to a broker in its own process. */
   readonly host?: Host
   /** Required with `--stateless`. */
   readonly reopening?: Reopening | undefined
@@ -62,13 +64,13 @@ export class Server implements AsyncDisposable {
     this.#opened = opened
   }
 
-  /** Resolves when clients are served: whatever the process before left is recovered by then. */
+  /** Resolves when clients are served, which is after crash recovery. */
   static async open(options: ServerOptions): Promise<Server> {
     const opened = new Opened()
     try {
       return new Server(await Server.#openParts(options, opened), opened.move())
     } catch (error) {
-      // A disk that has failed the start fails the closing as well; the first error is the cause.
+      // A disk that failed startup also fails the close. Report the first error, which is the cause.
       await opened.disposeAsync().catch(() => {})
       throw error
     }
@@ -113,9 +115,9 @@ export class Server implements AsyncDisposable {
     stateless?.watch(backend.engine, cluster?.neighbors ?? null)
     opened.defer(() => stateless?.unwatch())
     const authenticator = openUsers(() => backend.engine.security, startup)
-    // A start that is refused for this reason leaves the store untouched.
+    // Check this early, so that a start that fails here leaves the object store untouched.
     if (cluster === null && !namesUsers(settings)) mustKnowClients(settings, authenticator)
-    // Both wait for timers, and no listener may be open yet.
+    // Keep the process alive: both steps wait for timers, and possibly no listener is open yet.
     await whileAlive(async () => {
       await storeCheck.settle(backend.engine, 'recovered')
       if (cluster === null) await settleUsers(startup, backend, authenticator)
@@ -155,7 +157,7 @@ export class Server implements AsyncDisposable {
     return this.#parts.backend.broker
   }
 
-  /** By whom clients are known at every door. */
+  /** The authenticator that all listeners share. */
   get authenticator(): Authenticator {
     return this.#parts.authenticator
   }
@@ -165,14 +167,17 @@ export class Server implements AsyncDisposable {
   }
 
   /**
-   * Puts another state behind the same doors: everything is closed, `change` gives the disk as it shall be, and is opened
-   * again. Whoever calls this keeps requests away meanwhile.
+   * Replaces the broker's state behind the same listeners. It closes the engine and the broker, calls `change` for the
+   * new disk, and reopens them on it. The caller must hold back requests meanwhile.
    */
   swap(change: () => Promise<Disk>): Promise<void> {
     return this.#parts.swap(change)
   }
 
-  /** Of a standalone stateless node: empties its disk, and starts from the store behind the same listeners. See `swap`. */
+  /**
+   * For a standalone stateless node: empties its disk, and restarts from the object store behind the same listeners.
+   * See `swap`.
+   */
   async wipe(disk: Disk): Promise<void> {
     const { stateless } = this.#parts
     stateless?.unwatch()
@@ -183,14 +188,14 @@ export class Server implements AsyncDisposable {
     stateless?.watch(this.engine, null)
   }
 
-  /** Closes all connections of Kafka clients, as a network does that fails. */
+  /** Closes all connections of Kafka clients, as a network failure would. */
   dropConnections(): void {
     this.#parts.listeners.kafka.dropConnections()
   }
 
   /**
-   * As if the process had died: ports, connections and threads are gone, and nothing else is done. Whoever calls this has taken its
-   * clock, disk and peers away from what is behind the doors.
+   * Simulates a crash: closes ports, connections and threads, and does nothing else. The caller must already have
+   * disconnected the engine from its clock, disk and peers.
    */
   async abandon(): Promise<void> {
     const { listeners, compute } = this.#parts
@@ -198,10 +203,10 @@ export class Server implements AsyncDisposable {
     return this.#closing
   }
 
-  /** Lets what is in flight finish, for ten seconds at most, and syncs everything. */
+  /** Shuts down gracefully. Requests in flight get at most ten seconds, and then everything is synced. */
   close(): Promise<void> {
     if (this.#closing === null) {
-      // Load balancers learn of it before anything else.
+      // Fail the readiness check first, so that load balancers stop sending clients.
       this.#parts.health.stopping()
       this.#parts.stateless?.unwatch()
       this.#parts.listeners.http?.stop()
@@ -235,7 +240,7 @@ async function register(startup: Startup, cluster: ClusterSettings, parts: Serve
     startup.log.info({ component: 'cluster' }, `joined as node ${nodeId}`)
   await storeCheck.settle(backend.engine, 'registered')
   await settleUsers(startup, backend, authenticator)
-  // The first steps of a stop, while clients are still served.
+  // The first steps of a graceful shutdown, which run while clients are still served.
   opened.defer(async () => {
     await backend.handOver()
     await kafka.part(connection => backend.broker.mayDropRecords(connection))
@@ -254,7 +259,9 @@ async function settleUsers({ settings, log }: Startup, backend: Backend, authent
   mustKnowClients(settings, authenticator)
 }
 
-/** Off loopback, clients must authenticate: this is checked before Kafka and text clients are admitted. */
+/**
+ * Throws unless clients on a non-loopback host must authenticate. This runs before Kafka and text clients are admitted.
+ */
 function mustKnowClients(settings: Settings, authenticator: Authenticator): void {
   if (!knowsClients(settings, authenticator))
     throw new TidelogError('CONFIG', openToAll(settings.host, settings.cluster !== null))

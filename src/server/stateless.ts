@@ -1,4 +1,7 @@
-/** The part of a start that `--stateless` adds: it gives `engine/stateless/` the settings, the store and the log of this process. */
+/**
+ * The startup steps that `--stateless` adds. It connects `engine/stateless/` to this process's settings, object store
+ * and log.
+ */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -15,25 +18,31 @@ import { whileAlive } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import type { Startup } from './startup.ts'
 
-/** A stateless node empties its directory only while it is closed. Its owner therefore closes it, and opens another in its place. */
+/**
+ * A stateless node can empty its directory only while it is closed. Its owner therefore closes it, and opens a new one
+ * in its place.
+ */
 export interface Reopening {
-  /** What the previous run was told by `onDiscard`. */
+  /** The value that the previous instance passed to `onDiscard`, or null if there was none. */
   readonly discard: Discard | null
-  /** The node has stopped deciding anything. It may be called before the start has ended. */
+  /**
+   * Called when the node has discarded its state and stopped making decisions. This may happen before startup has
+   * finished.
+   */
   readonly onDiscard: (discard: Discard) => void
 }
 
 const leaveMsMax = 1000
 
 export class StatelessNode {
-  /** The node has given up its directory, and completes no request any more. */
+  /** True once the node has given up its directory. It then completes no more requests. */
   isDiscarded = false
   readonly #startup: Startup
   readonly #store: ObjectStore
   readonly #disk: Disk
   readonly #reopening: Reopening
   #watch: StatelessWatch | null = null
-  /** Of a standalone node that has run. */
+  /** The key of the node's heartbeat in the object store. Set only for a standalone node that has started. */
   #heartbeatKey: string | null = null
 
   private constructor(startup: Startup, store: ObjectStore, disk: Disk, reopening: Reopening) {
@@ -44,7 +53,7 @@ export class StatelessNode {
     startup.opened.defer(() => this.#leave())
   }
 
-  /** Undefined for an ordinary node. */
+  /** Returns undefined unless `--stateless` is set. */
   static of(
     startup: Startup,
     store: ObjectStore | null,
@@ -66,7 +75,8 @@ export class StatelessNode {
     const { settings, host, health, signal } = this.#startup
     const log = this.#startup.log.child({ component: 'stateless' })
     const [store, disk] = [this.#store, this.#disk]
-    // Only a node that may found the cluster makes the store's folder. For any other a missing folder is a volume that is not mounted.
+    // Only a node that may found the cluster creates the store's folder. For any other node, a missing folder means an
+    // unmounted volume.
     if (settings.cluster?.join === undefined && (await statelessIdentity(disk)) === null)
       await asConfig(store.found?.())
     const entry = await whileAlive(() =>
@@ -76,7 +86,8 @@ export class StatelessNode {
         random: nodeRandom,
         named: typeof settings.restore === 'string' ? settings.restore : null,
         acceptDataLoss: settings.acceptDataLoss,
-        // An embedded broker has a store of its own. The flag holds for one start, so that it cannot keep two clusters fighting.
+        // An embedded broker has the store to itself, so it always takes over. `--take-over` applies only to the first
+        // start, not to reopenings, so that two clusters cannot keep taking the store from each other.
         takesOver: host.disk !== null || (settings.takeOver && discard === null),
         outcomes: new StoredOutcomes(),
         info: message => log.info(message),
@@ -91,7 +102,7 @@ export class StatelessNode {
     return entry
   }
 
-  /** Before the engine connects with other nodes; again for an engine that takes its place. */
+  /** Call this before the engine connects to other nodes, and again for any engine that replaces it. */
   watch(engine: WatchParts['engine'], neighbors: Neighbors | null): void {
     const { host, log, onFatal } = this.#startup
     if (neighbors === null) this.#heartbeatKey = heartbeatKey(engine.identity.clusterId, engine.identity.statelessEra)
@@ -103,7 +114,7 @@ export class StatelessNode {
       fail: error => onFatal(error as Error),
       onDiscard: (discard, why) => {
         log.warn({ component: 'stateless' }, `${why}; this node closes its connections and starts again`)
-        // There is nobody to hand anything over to.
+        // End at once, since there is no node to hand leadership over to.
         engine.node.end()
         this.isDiscarded = true
         this.#reopening.onDiscard(discard)
@@ -115,7 +126,7 @@ export class StatelessNode {
     this.#watch?.close()
   }
 
-  /** After the engine has closed. Without a heartbeat in the store, the next start need not watch it. */
+  /** Deletes the heartbeat after the engine has closed. The next start then need not wait to see whether it changes. */
   async #leave(): Promise<void> {
     if (this.#heartbeatKey === null || this.isDiscarded) return
     const removing = this.#store.remove([this.#heartbeatKey]).catch(() => [])

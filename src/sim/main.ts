@@ -1,18 +1,18 @@
 /**
  * The simulator's command line:
  *
- *   npm run sim -- --seed 7 [--scenario NAME] [--trace]     one run again, event by event
- *   npm run sim -- --seeds 500 [--from 1] [--scenario NAME] so many runs, over all scenarios of one node
- *   npm run sim -- --cluster --seeds 500                    the same over all scenarios of a cluster
- *   npm run sim -- --nodes --seeds 100                      the same over all scenarios of whole nodes
- *   npm run sim -- --nodes --operators --seeds 100          only those with all features under operators' actions
- *   … --within 4 --reach recoveries=300                     ends early after so many minutes; is bad when it did not get that far
- *   npm run sim -- [--cluster|--nodes] --hunt 30                    runs for so many minutes, with seeds nobody has tried
- *   npm run sim -- --sweep 7                                one small run, with a fault at every seventh call of the disk
- *   npm run sim -- [--cluster|--nodes] --mutants                    planted bugs, each of which must be found
- *   npm run sim -- --nodes --mutants --scenario NAME        those of one scenario
+ *   npm run sim -- --seed 7 [--scenario NAME] [--trace]      repeat one run, event by event
+ *   npm run sim -- --seeds 500 [--from 1] [--scenario NAME]  500 runs over all single-node scenarios
+ *   npm run sim -- --cluster --seeds 500                     the same over all scenarios of protocol cores
+ *   npm run sim -- --nodes --seeds 100                       the same over all scenarios of whole nodes
+ *   npm run sim -- --nodes --operators --seeds 100           only those with all features and operator actions
+ *   … --within 4 --reach recoveries=300                      stop after 4 minutes; fail if the counter is lower
+ *   npm run sim -- [--cluster|--nodes] --hunt 30             run fresh seeds for 30 minutes
+ *   npm run sim -- --sweep 7                                 repeat a small run with a fault at every 7th disk call
+ *   npm run sim -- [--cluster|--nodes] --mutants             check that every planted bug is found
+ *   npm run sim -- --nodes --mutants --scenario NAME         only the planted bugs of one scenario
  *
- * Ends with 1 when a run broke something, after printing the command that repeats it.
+ * If a run fails, it prints the command that reproduces the run and exits with status 1.
  */
 import { parseArgs } from 'node:util'
 import { clusterMutants } from './cores/mutants/mutant-list.ts'
@@ -45,12 +45,12 @@ const { values } = parseArgs({
   },
 })
 
-/** After so many bad runs a search has told enough. */
+/** A search stops after this many failed runs. */
 const badRunsMax = 10
-/** Only for a run that hangs: one of whole nodes with all features takes half a minute on a busy machine. */
+/** Catches only runs that hang. A whole-node run with all features takes half a minute on a busy machine. */
 const runLimitMs = 120_000
 
-// `| head` has seen enough.
+// Exits quietly when the reader of a pipe, such as `head`, closes it.
 process.stdout.on('error', () => process.exit())
 
 const watchdog = startWatchdog(runLimitMs)
@@ -99,7 +99,10 @@ function* runs(): Generator<Job> {
   for (let seed = first; seed < first + count && Date.now() < untilMs; seed++) yield jobOf(seed)
 }
 
-/** Faults at every `step`-th operation of a run, as many as a run without a fault has. */
+/**
+ * Yields one run for each kind of fault at every `step`-th disk operation, up to the number of operations in a
+ * fault-free run.
+ */
 async function* sweep(step: number): AsyncGenerator<Job> {
   const whole = await nodeJob(sweepSeed, sweepScenario('kill', 0)).run()
   const operations = whole.counts.get('operations') ?? 0
@@ -132,7 +135,10 @@ async function search(jobs: Iterable<Job> | AsyncIterable<Job>): Promise<number>
   return sum.bad > 0 || !isReached(counts) ? 1 : 0
 }
 
-/** Whether the runs got to where bugs would show; a search that goes nowhere finds nothing. */
+/**
+ * Whether the counters named by `--reach` hit their targets. Runs that never reach the critical states cannot find bugs
+ * there.
+ */
 function isReached(counts: Counts): boolean {
   const missed = values.reach.filter(wanted => {
     const [name = '', count] = wanted.split('=')

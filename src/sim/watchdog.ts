@@ -1,6 +1,6 @@
 /**
- * Watches over a search from another thread: code that never gives the event loop back cannot be interrupted from within, and
- * a search that hangs without saying where is worth nothing. Real time is used here and nowhere else in the simulator.
+ * Watches a search from another thread. Code that never yields to the event loop cannot be interrupted from within, and
+ * a search that hangs without naming its seed is useless. This is the only place where the simulator uses real time.
  */
 import { Worker } from 'node:worker_threads'
 
@@ -19,12 +19,14 @@ const watcher = `
 `
 
 export interface Watchdog {
-  /** A run begins. */
+  /** Signals the start of a run. */
   begin(seed: number): void
   stop(): Promise<void>
 }
 
-/** Ends the process, after saying which seed it was, when a run takes longer than `limitMs` or twice that. */
+/**
+ * Prints the seed and kills the process when a run takes too long. A hang is detected after one to two times `limitMs`.
+ */
 export function startWatchdog(limitMs: number): Watchdog {
   const shared = new SharedArrayBuffer(8)
   const beats = new Int32Array(shared)

@@ -1,7 +1,9 @@
 /**
- * The simulated worlds, as the command line sees them. `node`: one node's production code down to its journal, on a faulty
- * disk. `cluster`: the cores of Raft and of the segment chain on many nodes, with a faulty network, clocks and disks. `nodes`: several
- * whole nodes, from Kafka's requests down to their journals.
+ * The simulators, as the command line sees them:
+ *
+ * - `node`: one node's production code down to its journal, on a faulty disk.
+ * - `cluster`: the Raft and segment chain cores on several nodes, with a faulty network, clocks and disks.
+ * - `nodes`: several whole nodes, from Kafka requests down to their journals.
  */
 import type { ClusterScenario } from './cores/run.ts'
 import { runCluster } from './cores/run.ts'
@@ -24,7 +26,9 @@ export interface Job {
 
 export interface WorldOfScenarios {
   readonly scenarios: readonly { readonly name: string; readonly title: string }[]
-  /** What a seed runs when nobody names a scenario: half of all runs mix everything, the others look closer at one thing. */
+  /**
+   * The run for a seed when no scenario is named. Half of all runs mix everything, and the others focus on one subject.
+   */
   job(seed: number): Job
 }
 
@@ -32,14 +36,14 @@ export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
   node: { scenarios, job: seed => nodeJob(seed, drawn(scenarios, seed)) },
   cluster: { scenarios: clusterScenarios, job: seed => clusterJob(seed, drawn(clusterScenarios, seed)) },
   nodes: { scenarios: nodesScenarios, job: seed => nodesJob(seed, drawn(nodesScenarios, seed)) },
-  // A part of those of whole nodes, and listed there. Each gets the same share.
+  // A subset of the whole-node scenarios, which `nodes` already lists. Each gets an equal share of the seeds.
   operators: {
     scenarios: [],
     job: seed => nodesJob(seed, operatorScenarios[seed % operatorScenarios.length] as NodesScenario),
   },
 }
 
-/** The run of a seed that somebody asks for by name. */
+/** The run for a seed and a named scenario. */
 export function jobNamed(seed: number, name: string): Job {
   const [kind, fault, at] = name.split(':')
   if (kind === 'sweep') return nodeJob(seed, sweepScenario(fault as SweepFault, Number(at)))
@@ -78,7 +82,7 @@ function nodesJob(seed: number, scenario: NodesScenario): Job {
   }
 }
 
-/** The first scenario mixes everything. */
+/** Picks the scenario for a seed. Odd seeds get the first scenario, which mixes everything. */
 function drawn<S>(all: readonly S[], seed: number): S {
   const special = all[1 + (Math.floor(seed / 2) % Math.max(1, all.length - 1))]
   return (seed % 2 === 0 ? special : undefined) ?? (all[0] as S)

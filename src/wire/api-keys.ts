@@ -107,9 +107,9 @@ export interface Api<Request extends Message = Message, Response extends Message
   readonly name: string
   readonly request: Request
   readonly response: Response
-  /** Lowest and highest version that is answered. */
+  /** The lowest and highest version that the broker serves. */
   readonly versions: readonly [number, number]
-  /** What ApiVersions says; differs from `versions` only for Produce. */
+  /** The range that ApiVersions advertises. It differs from `versions` only for Produce. */
   readonly advertised: readonly [number, number]
   readonly flexibleSince: number
 }
@@ -124,7 +124,7 @@ function api<Request extends Message, Response extends Message>(
   return { key, name, request, response, versions, advertised, flexibleSince }
 }
 
-/** Those of transactions; they are among all others, too. */
+/** The transaction APIs. They are also included in `apis`. */
 export const transactionApis = {
   addPartitionsToTxn: api('AddPartitionsToTxn', addPartitionsToTxnRequest, addPartitionsToTxnResponse),
   addOffsetsToTxn: api('AddOffsetsToTxn', addOffsetsToTxnRequest, addOffsetsToTxnResponse),
@@ -135,7 +135,8 @@ export const transactionApis = {
 } as const
 
 export const apis = {
-  // librdkafka before 2.11.1 compresses only where Produce 0 is offered; versions 0-2 are refused when they come.
+  // Advertises version 0, because librdkafka before 2.11.1 compresses only if Produce 0 is offered. Requests of
+  // versions 0-2 are still rejected.
   produce: api('Produce', produceRequest, produceResponse, [0, 13]),
   fetch: api('Fetch', fetchRequest, fetchResponse),
   listOffsets: api('ListOffsets', listOffsetsRequest, listOffsetsResponse),
@@ -238,7 +239,7 @@ export const apis = {
 
 export type ApiName = keyof typeof apis
 
-/** All of them, by key. */
+/** All APIs, sorted by key. */
 export const apiList: readonly Api[] = Object.values<Api>(apis).sort((a, b) => a.key - b.key)
 
 const byKey = new Map<number, Api>(apiList.map(api => [api.key, api]))

@@ -1,6 +1,6 @@
 /**
- * Makes record batches: of records that come through doors other than Kafka's, of what groups promise, for tests, tools and the
- * simulator's clients. Batches of Kafka's producers are stored as they came.
+ * Builds record batches: for records that arrive by protocols other than Kafka's, for the state of groups, and for
+ * tests, tools and the simulator's clients. Batches from Kafka producers are stored as they arrive.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { flattenRope } from '../base/rope.ts'
@@ -21,19 +21,19 @@ type Text = Buffer | string | null
 export interface RecordDraft {
   readonly key?: Text
   readonly value?: Text
-  /** The batch's base timestamp when left out. */
+  /** Defaults to the batch's base timestamp. */
   readonly timestampMs?: number
   readonly headers?: readonly (readonly [key: string, value: Text])[]
-  /** One more than the record's before when left out. */
+  /** Defaults to the previous record's delta plus one. */
   readonly offsetDelta?: number
 }
 
 export interface BatchOptions {
   readonly baseOffset?: number
   readonly leaderEpoch?: number
-  /** The first record's timestamp when left out, and 0 when it has none. */
+  /** Defaults to the first record's timestamp, or to 0 if that has none. */
   readonly baseTimestamp?: number
-  /** The highest of the records' timestamps when left out. */
+  /** Defaults to the highest of the records' timestamps. */
   readonly maxTimestamp?: number
   readonly producerId?: number
   readonly producerEpoch?: number
@@ -41,13 +41,15 @@ export interface BatchOptions {
   readonly transactional?: boolean
   readonly control?: boolean
   readonly logAppendTime?: boolean
-  /** What the header says, where that shall differ from the records. */
+  /**
+   * `recordCount` and `lastOffsetDelta` override the header, to build a batch whose header differs from its records.
+   */
   readonly recordCount?: number
   readonly lastOffsetDelta?: number
   readonly compression?: { readonly codec: Codec; readonly compress: (records: Buffer) => Buffer }
 }
 
-/** A batch of magic 2 with a right checksum. */
+/** Builds a batch with magic 2 and a valid checksum. */
 export function buildBatch(records: readonly RecordDraft[], options: BatchOptions = {}): Buffer {
   const baseTimestamp = options.baseTimestamp ?? records[0]?.timestampMs ?? 0
   const plain = encodeRecords(records, baseTimestamp)
@@ -75,7 +77,7 @@ export function buildBatch(records: readonly RecordDraft[], options: BatchOption
   return sealBatch(batch)
 }
 
-/** Puts the checksum right after bytes were changed; returns the same buffer. */
+/** Recomputes the checksum after the batch was modified. Returns the same buffer. */
 export function sealBatch(batch: Buffer): Buffer {
   batch.writeUInt32BE(crc32c(batch.subarray(batchCrcFrom)), 17)
   return batch

@@ -1,14 +1,18 @@
 /**
- * What the first bytes of compressed records tell of whether Kafka's consumers can read them. Java's decoders take less than
- * the codecs' own programs write, and a consumer that meets such a batch stands still there for ever; so it is refused while
- * its producer still has it. What these bytes do not tell is not judged here.
+ * Checks from the first bytes of compressed records whether Kafka's consumers can decompress them. Java's decoders
+ * accept less than the codecs' own tools can write, and a consumer that reaches such a batch is stuck there forever.
+ * The broker therefore rejects the batch while the producer still has it. Problems that these bytes do not reveal are
+ * not checked here.
  */
 import type { Codec } from '../io/compute.ts'
 
-/** The longest start that is looked at: lz4's, with a content size. */
+/** The longest prefix that is inspected: an LZ4 frame header with a content size. */
 export const codecStartBytes = 19
 
-/** `start` is as much of the records as there is, `codecStartBytes` at most. Null where nothing speaks against them. */
+/**
+ * Returns why consumers cannot decompress the records, or null if no problem is visible. `start` holds their first
+ * bytes, at most `codecStartBytes`.
+ */
 export function whyUnreadable(codec: Codec, start: Buffer): string | null {
   switch (codec) {
     case 'gzip':
@@ -26,7 +30,7 @@ export function whyUnreadable(codec: Codec, start: Buffer): string | null {
   }
 }
 
-/** "sNaPpY" in a chunk of its own. */
+/** The stream identifier of snappy's framing format: a chunk that contains "sNaPpY". */
 const snappyStream = Buffer.from([0xff, 6, 0, 0, 0x73, 0x4e, 0x61, 0x50, 0x70, 0x59])
 
 // LZ4: https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md
@@ -67,18 +71,20 @@ const rotateLeft = (value: number, by: number) => (value << by) | (value >>> (32
 // Zstandard: RFC 8878.
 
 export const zstdMagic = 0xfd2fb528
-/** What Java's decoder gives to a window at most. */
+/** The largest window that Java's decoder accepts. */
 const zstdWindowBytesMax = 2 ** 27
 
 function whyNotZstd(start: Buffer): string | null {
   const magic = start.length < 6 ? 0 : start.readUInt32LE(0)
-  // What follows a skippable frame lies too far behind, and frames older than the standard are read by Java clients.
+  // Accepts both: the frame after a skippable frame is beyond the inspected bytes, and Java clients can read
+  // pre-standard frames.
   if (isSkippableFrame(magic) || (magic >= 0xfd2fb524 && magic < zstdMagic)) return null
   if (magic !== zstdMagic) return 'it is not a Zstandard frame'
   const descriptor = start[4] as number
   if ((descriptor & 8) !== 0) return 'its frame header is not valid'
   if (dictionaryId(start, descriptor) !== 0) return 'it needs a dictionary'
-  // A single segment has its content for a window, and more than a batch may unfold to is told by the content.
+  // With the single-segment flag, the window size is the content size. The limit on a batch's decompressed size already
+  // covers that.
   if ((descriptor & 0x20) !== 0) return null
   const window = start[5] as number
   const windowBytes = 2 ** (10 + (window >>> 3)) * (1 + (window & 7) / 8)

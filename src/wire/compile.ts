@@ -1,7 +1,7 @@
 /**
- * Readers and writers from the tables: for each message and version one function that reads its body and one that writes it,
- * made at first use and kept. Which fields a version has, whether lengths are compact, what null means: all of that is
- * decided here, once, so that what runs per request only reads and writes.
+ * Compiles message schemas into codecs. Each message and version gets one function that reads its body and one that
+ * writes it, generated on first use and cached. The fields of a version, compact lengths and nullability are all
+ * resolved here, once, so that the code that runs per request only reads and writes.
  */
 import { invariant } from '../base/invariant.ts'
 import {
@@ -34,17 +34,23 @@ interface Codec {
 
 const codecs = new WeakMap<Message, Codec[]>()
 
-/** Reads a body; throws `ProtocolError` for whatever is wrong with the bytes. */
+/** Reads a body. Throws `ProtocolError` if the bytes are malformed. */
 export function readBody<M extends Message>(message: M, version: number, from: WireReader): Body<M> {
   return codecOf(message, version).read(from) as Body<M>
 }
 
-/** Reads a body's first fields, those of `head`, and nothing behind them. For what is read once: nothing is kept of it. */
+/**
+ * Reads only the first fields of a body, those that `head` lists. Meant for one-time reads: the generated reader is not
+ * cached.
+ */
 export function readHead<M extends Message>(head: M, version: number, from: WireReader): Body<M> {
   return structReader(head.body, { version, flexible: isFlexible(head, version) }, false)(from) as Body<M>
 }
 
-/** Writes a body. Fields that the version does not have are left out, unless that would change what is meant. */
+/**
+ * Writes a body. Fields that the version lacks are omitted. Omitting an essential field with a non-default value
+ * violates an invariant.
+ */
 export function writeBody<M extends Message>(message: M, version: number, to: WireWriter, body: Draft<M>): void {
   codecOf(message, version).write(to, body)
 }
@@ -81,7 +87,7 @@ function readerOf(type: TypeNode, target: Target): Read {
   return code.toFunction('from', `return ${value}`)
 }
 
-/** Adds the statements that read a value; returns the variable that has it. */
+/** Adds the statements that read a value, and returns the name of the variable that holds it. */
 function readInto(code: Code, type: TypeNode, target: Target): string {
   if (type.kind === 'struct') {
     const read = target.version < type.nullableSince ? structReader(type, target) : nullableStructReader(type, target)
@@ -108,8 +114,8 @@ function refuseNull(kind: string): never {
 }
 
 /**
- * One object literal per struct, with the fields in the order of the table and all of them in every version, so that all
- * structs of a table have one shape.
+ * Generates a struct's reader. It builds one object literal with all fields in schema order, in every version, so that
+ * all structs of a schema have the same shape in V8.
  */
 function structReader(struct: StructNode, target: Target, isWhole = true): Read {
   const code = new Code()
@@ -123,7 +129,7 @@ function structReader(struct: StructNode, target: Target, isWhole = true): Read 
   return code.toFunction('from', `return ${value}`)
 }
 
-/** A struct that may be null has a byte before it: negative for null. */
+/** A nullable struct is preceded by one byte, which is negative for null. */
 function nullableStructReader(struct: StructNode, target: Target): Read {
   const read = structReader(struct, target)
   return from => (from.int8() < 0 ? null : read(from))
@@ -134,8 +140,9 @@ function isInPlace(field: Field, target: Target): boolean {
 }
 
 /**
- * The text of a function. Each struct has code of its own that calls the reader or writer directly: V8 cannot optimize a loop or a closure
- * that all structs share (`bench/codec.ts`). The text is made of names from our own tables and nothing else.
+ * Builds the source text of a function. Each struct gets its own code, which calls the reader or writer directly,
+ * because V8 cannot optimize a loop or closure that all structs share (`bench/codec.ts`). The text contains only names
+ * from tidelog's own schemas.
  */
 class Code {
   readonly #statements: string[] = []
@@ -145,14 +152,14 @@ class Code {
     this.#statements.push(statement)
   }
 
-  /** Declares a variable with that value; returns its name. */
+  /** Declares a variable initialized to `expression`, and returns its name. */
   variable(expression: string): string {
     const name = `v${this.#statements.length}`
     this.add(`let ${name} = ${expression}`)
     return name
   }
 
-  /** The name by which the text refers to a value. */
+  /** Makes a value available to the generated code, and returns its name there. */
   outside(value: unknown): string {
     return `f${this.#outside.push(value) - 1}`
   }
@@ -177,7 +184,7 @@ function taggedReader(struct: StructNode, target: Target): (from: WireReader, va
     })
 }
 
-/** The fewest bytes that a value takes. */
+/** The minimum encoded size of a value. */
 function bytesMin(type: TypeNode, target: Target): number {
   switch (type.kind) {
     case 'bool':
@@ -269,8 +276,8 @@ function structWriter(struct: StructNode, target: Target, isWhole = true): Write
 }
 
 /**
- * For `long-records.ts`: writers of a struct's fields before the array `name`, and of all that comes after it, with that array's element.
- * Without a name `before` writes the whole struct.
+ * For `long-records.ts`: splits a struct at the array field `name`. Returns writers for the fields before and after
+ * that array, and the array's element type. Without a name, `before` writes the whole struct.
  */
 export function memberWriters(struct: StructNode, target: Target, name: string | undefined) {
   if (name === undefined)
@@ -279,7 +286,7 @@ export function memberWriters(struct: StructNode, target: Target, name: string |
   return { before: structWriter(first, target, false), after: structWriter(rest, target), element }
 }
 
-/** The same for reading. */
+/** Like `memberWriters`, for reading. */
 export function memberReaders(struct: StructNode, target: Target, name: string | undefined) {
   if (name === undefined) return { before: structReader(struct, target), after: () => ({}), element: null }
   const { first, element, rest } = splitAt(struct, target, name)
@@ -319,7 +326,7 @@ function taggedWriter(struct: StructNode, target: Target): Write<StructValue> {
 
 type TaggedField = Field & { readonly tag: number }
 
-/** The tagged fields of a version, in the order of their tags, as they must be written. */
+/** The tagged fields of a version, sorted by tag as the protocol requires. */
 function taggedFields(struct: StructNode, target: Target): TaggedField[] {
   return struct.fields
     .filter((field): field is TaggedField => field.tag !== null && hasField(field, target.version))

@@ -1,6 +1,7 @@
 /**
- * The control batch that ends a producer's transaction in a partition: one record, whose key says commit or abort and whose value
- * is Kafka's EndTxnMarker. It has an offset like any batch, and no sequence.
+ * The control batch (transaction marker) that ends a producer's transaction in a partition. It has one record, whose
+ * key says commit or abort and whose value is Kafka's EndTxnMarker. It takes an offset like any batch, but has no
+ * sequence number.
  */
 import { type Rope, sliceRope } from '../base/rope.ts'
 import { buildBatch } from './build-batch.ts'
@@ -10,16 +11,20 @@ import { type BatchHeader, batchHeaderBytes, controlBit, transactionalBit } from
 
 export interface EndMarker {
   readonly isCommit: boolean
-  /** Which coordinator ended it: an older one must not end what a newer one has begun. */
+  /**
+   * The epoch of the coordinator that ended the transaction. An older coordinator must not end a transaction that a
+   * newer one began.
+   */
   readonly coordinatorEpoch: number
 }
 
-/** What a batch is to its producer's transaction: records of it, its end, or nothing. */
+/** A batch's role in its producer's transaction: `records`, the end marker, or null for neither. */
 export type TransactionPart = 'records' | (EndMarker & RaisedEpoch) | null
 
 /**
- * With `transaction.version` 2 a marker's epoch is above that of the records: one with the epoch of an open transaction is late, and of the
- * transaction before. Only known when it is written, and only then of interest.
+ * With `transaction.version` 2, a marker's epoch is higher than that of its records. A marker with the same epoch as
+ * the open transaction is therefore a late one for the previous transaction. The flag is known, and needed, only while
+ * the marker is being written.
  */
 interface RaisedEpoch {
   readonly isAboveRecords?: boolean
@@ -39,11 +44,11 @@ export function buildMarker(
   return buildBatch([{ key, value, timestampMs }], { ...producer, transactional: true, control: true })
 }
 
-/** Key and value, with a version each. */
+/** The sizes of the marker's key and value, each including its version field. */
 const keyBytes = 4
 const valueBytes = 6
 
-/** Null for a batch that is none: of records, or a control batch of another kind. */
+/** Parses a transaction marker. Returns null for a data batch or another kind of control batch. */
 export function readMarker(header: BatchHeader, batch: Rope): EndMarker | null {
   if ((header.attributes & controlBit) === 0) return null
   const record = new WireReader(sliceRope(batch, batchHeaderBytes, header.bytes))

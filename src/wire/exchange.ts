@@ -1,6 +1,6 @@
 /**
- * Whole requests and responses: frame, header and body together. The broker's side decodes requests and encodes responses;
- * the other two are for tests, tools and the simulator's clients.
+ * Encodes and decodes whole requests and responses: frame, header and body. The broker decodes requests and encodes
+ * responses. The other two functions are for tests, tools and the simulator's clients.
  */
 import type { Rope } from '../base/rope.ts'
 import { type Api, requestHeaderVersion, responseHeaderVersion } from './api-keys.ts'
@@ -17,7 +17,9 @@ import type { Body, Draft } from './messages/schema.ts'
 import { WireReader } from './reader.ts'
 import type { SentRope } from './records-in-file.ts'
 
-/** A response may list far more than any request: each partition of a cluster with its replicas. */
+/**
+ * A response may have far more array elements than any request, such as every partition of a cluster with its replicas.
+ */
 const responseElementsMax = 1 << 24
 
 export interface DecodedRequest<A extends Api> {
@@ -26,9 +28,9 @@ export interface DecodedRequest<A extends Api> {
 }
 
 /**
- * Reads a request out of its frame (the length left out). `peekRequest` has said which API it is, and `servesVersion` that
- * the version is known. Throws `ProtocolError` for whatever is wrong with it. Bytes left over are none of it, as with Apache Kafka:
- * librdkafka 2.0 sends one too many with ListGroups 4.
+ * Decodes a request from its frame, without the length prefix. The caller has identified the API with `peekRequest` and
+ * checked the version with `servesVersion`. Throws `ProtocolError` if the request is malformed. Trailing bytes are
+ * ignored, as in Apache Kafka: librdkafka 2.0 sends one extra byte with ListGroups 4.
  */
 export function decodeRequest<A extends Api>(api: A, version: number, frame: Rope): DecodedRequest<A> {
   const from = new WireReader(frame)
@@ -37,7 +39,7 @@ export function decodeRequest<A extends Api>(api: A, version: number, frame: Rop
   return { header, body }
 }
 
-/** A response as it goes on the wire, length included. */
+/** Encodes a response for the wire, including the length prefix. */
 export function encodeResponse<A extends Api>(
   api: A,
   version: number,
@@ -50,7 +52,7 @@ export function encodeResponse<A extends Api>(
   })
 }
 
-/** A request as it goes on the wire, length included. */
+/** Encodes a request for the wire, including the length prefix. */
 export function encodeRequest<A extends Api>(
   api: A,
   version: number,
@@ -64,7 +66,7 @@ export function encodeRequest<A extends Api>(
   })
 }
 
-/** Reads a response out of its frame (the length left out). */
+/** Decodes a response from its frame, without the length prefix. */
 export function decodeResponse<A extends Api>(
   api: A,
   version: number,

@@ -1,7 +1,8 @@
 /**
- * Frames: an int32 length, then that many bytes. A frame reader copies each frame out of the chunks that it comes in: what a
- * socket is read into is used again at once, and the memory of a large request as soon as nobody looks at it. Nothing is
- * allocated by the length that a peer declares, and a frame's memory holds nothing of any other.
+ * A frame is an int32 length followed by that many bytes. `FrameReader` copies each frame out of the chunks in which it
+ * arrives. The socket's read buffer can therefore be reused at once, and a large request's memory as soon as it is
+ * released. No memory is allocated based on the length that a peer declares, and a frame's memory holds no bytes of
+ * another frame.
  */
 import { type BufferPool, type PooledBuffer, pooledBytesMin, pooledUnder } from '../base/buffer-pool.ts'
 import { invariant } from '../base/invariant.ts'
@@ -12,12 +13,15 @@ import { WireWriter } from './writer.ts'
 
 export const frameLengthBytes = 4
 
-/** A frame grows by as much as it has; by less than this only where less is missing. */
+/**
+ * The minimum size of a frame's next buffer, unless fewer bytes are missing. Above it, each new buffer doubles the
+ * frame's memory.
+ */
 const partBytesMin = 1024
 const stepBytes = 64 * 1024
 
 export interface FrameLimits {
-  /** The least that a frame can hold, its length not counted. */
+  /** The minimum frame size, excluding the length prefix. */
   readonly bytesMin: number
   /** `socket.request.max.bytes`. */
   readonly bytesMax: number
@@ -25,30 +29,32 @@ export interface FrameLimits {
 
 export interface ArrivedFrame extends Rope {
   /**
-   * To be called, once, when nobody looks at the bytes any more, so that their memory is used again. Where it is never called
-   * that memory is left to the garbage collector.
+   * Call this once when the bytes are no longer used, so that their memory is reused. If it is never called, the memory
+   * is garbage-collected.
    */
   readonly release?: () => void
 }
 
 /**
- * Usage: `push` a chunk, take frames with `next` until it returns null, or call `keep`: then the chunk is its owner's again. A
- * `ProtocolError` is final: what follows in the stream cannot be made sense of. It is thrown as soon as the four bytes of a bad
- * length are there.
+ * Splits a byte stream into frames. `push` a chunk, and then either call `next` until it returns null or call `keep`.
+ * After that the caller may reuse the chunk.
+ *
+ * A `ProtocolError` is fatal, because the rest of the stream cannot be parsed. It is thrown as soon as the four bytes
+ * of an invalid length have arrived.
  */
 export class FrameReader {
   readonly #limits: FrameLimits
   readonly #memory: BufferPool | null
-  /** Chunks that no frame has taken yet; the first is used up to `#at`. */
+  /** Chunks that are not yet copied into a frame. The first is consumed up to `#at`. */
   #chunks: Buffer[] = []
   #at = 0
   #ahead = 0
-  /** What the first chunk lies in, where it was kept. */
+  /** The pooled buffer that holds the first chunk, if `keep` copied it there. */
   #kept: PooledBuffer | null = null
-  /** Bytes of the length that have been read, and what they say. */
+  /** How many bytes of the length prefix have been read (`#lengthRead`), and their value (`#frameBytes`). */
   #lengthRead = 0
   #frameBytes = 0
-  /** What has arrived of the frame; the last part is used up to `#partAt`. */
+  /** The buffers of the current frame so far. The last one is filled up to `#partAt`. */
   #parts: Buffer[] = []
   #partAt = 0
   #filled = 0
@@ -59,17 +65,22 @@ export class FrameReader {
     this.#memory = memory
   }
 
-  /** Bytes that have arrived and not been handed out, with the lengths of their frames: what a budget is charged with. */
+  /**
+   * The bytes received and not yet returned as frames, including length prefixes. Memory budgets are charged with this.
+   */
   get pendingBytes(): number {
     return this.#lengthRead + this.#filled + this.#ahead
   }
 
-  /** How many more bytes the frame that has begun needs; 0 when none has, or all of it is there. */
+  /** How many more bytes the current frame needs. 0 if no frame has begun, or if it is complete. */
   get missingBytes(): number {
     return this.#lengthRead < frameLengthBytes ? 0 : Math.max(this.#frameBytes - this.#filled - this.#ahead, 0)
   }
 
-  /** Where the next bytes may be put at once, to be pushed from there; null where the frame that has begun needs few. */
+  /**
+   * Returns a part of the current frame's buffer into which the next bytes can be read directly, and then passed to
+   * `push`. Returns null unless a large frame has begun and still needs many bytes.
+   */
   room(): Buffer | null {
     const missing = this.#frameBytes - this.#filled
     if (this.#ahead > 0 || this.#filled < stepBytes || missing < stepBytes) return null
@@ -77,7 +88,7 @@ export class FrameReader {
     return part.subarray(this.#partAt, this.#partAt + missing)
   }
 
-  /** What is held for the rest of a frame that has begun, and not filled yet. */
+  /** The bytes allocated for the current frame and not yet filled. */
   get reservedBytes(): number {
     return this.#parts.length === 0 ? 0 : (this.#parts.at(-1) as Buffer).length - this.#partAt
   }
@@ -94,7 +105,7 @@ export class FrameReader {
     this.#ahead += chunk.length
   }
 
-  /** What is left of the chunks is copied: their memory may be used for something else. */
+  /** Copies the unconsumed rest of the chunks, so that the caller may reuse their memory. */
   keep(): void {
     if (this.#ahead === 0) return
     const memory = this.#ahead < pooledBytesMin ? null : (this.#memory?.take(this.#ahead) ?? null)
@@ -109,7 +120,7 @@ export class FrameReader {
     this.#kept = memory
   }
 
-  /** The next whole frame, without its length; null until more is pushed. */
+  /** Returns the next complete frame without its length prefix, or null if more bytes must be pushed first. */
   next(): ArrivedFrame | null {
     while (this.#lengthRead < frameLengthBytes) {
       if (this.#ahead === 0) return null
@@ -142,7 +153,7 @@ export class FrameReader {
     if (length > bytesMax) throw new ProtocolError(tooLong(length, bytesMax))
   }
 
-  /** Of a frame that lies in the first chunk, as nearly all do. */
+  /** The fast path for a frame that is entirely in the first chunk, as nearly all are. */
   #takeWhole(): ArrivedFrame {
     const length = this.#frameBytes
     const pooled = length < pooledBytesMin ? undefined : this.#memory?.take(length)
@@ -155,7 +166,7 @@ export class FrameReader {
     return pooled === undefined ? { chunks, length } : { chunks, length, release: () => pooled.giveBack() }
   }
 
-  /** Copies as much as the first chunk and the last part have room for. */
+  /** Copies as many bytes from the first chunk as fit into the frame's last buffer. */
   #fill(): void {
     const missing = this.#frameBytes - this.#filled
     const part = this.#partWithRoom(missing)
@@ -177,8 +188,9 @@ export class FrameReader {
   }
 
   /**
-   * Room for what is here, or for as much again of a frame that comes in pieces: little sent costs little. Of a large frame the
-   * steps do not depend on how it arrives, so that frames of one size use each other's memory.
+   * Allocates the frame's next buffer: for the bytes that have arrived, or as large as the frame so far. A peer that
+   * sends little therefore costs little memory. For a large frame the sizes do not depend on how it arrives, so that
+   * frames of equal size reuse each other's pooled buffers.
    */
   #newPart(missing: number): Buffer {
     const step = Math.max(this.#filled, Math.min(this.#ahead, stepBytes), partBytesMin)
@@ -206,7 +218,7 @@ export class FrameReader {
     return { ...frame, release }
   }
 
-  /** Moves on within the first chunk, which has at least `count` bytes left. */
+  /** Consumes `count` bytes of the first chunk, which must have that many left. */
   #advance(count: number): void {
     this.#ahead -= count
     this.#at += count
@@ -218,7 +230,7 @@ export class FrameReader {
   }
 }
 
-/** A frame around what `write` writes. */
+/** Builds a frame: the length prefix, followed by what `write` writes. */
 export function writeFrame(write: (to: WireWriter) => void, capacity?: number): SentRope {
   const to = new WireWriter(capacity)
   to.int32(0)
@@ -227,11 +239,14 @@ export function writeFrame(write: (to: WireWriter) => void, capacity?: number): 
   return to.finish()
 }
 
-/** What comes to the wrong port is told by its first bytes. */
+/**
+ * The error message for an oversized frame. It recognizes other protocols that were sent to this port by their first
+ * bytes.
+ */
 function tooLong(length: number, bytesMax: number): string {
-  // A handshake, and a version of TLS.
+  // A TLS handshake record (0x16) with major version 3.
   if (length >>> 16 === 0x1603) return 'it uses TLS, and this port does not (security.protocol=PLAINTEXT)'
-  // `PROX` in version 1, and two line ends in version 2.
+  // The PROXY protocol starts with `PROX` in version 1, and with two CRLFs in version 2.
   if (length === 0x50524f58 || length === 0x0d0a0d0a)
     return 'a load balancer sends the PROXY protocol, which is not supported (turn off send-proxy)'
   return `a frame of ${length} bytes is longer than the limit of ${bytesMax}`

@@ -1,5 +1,5 @@
 /**
- * What stands before a body: request headers 0, 1 and 2, response headers 0 and 1.
+ * The headers that precede a body: request headers 0, 1 and 2, and response headers 0 and 1.
  *
  *     request   apiKey int16 | apiVersion int16 | correlationId int32   all versions
  *               clientId nullable string with an int16 length           from 1 on; never compact, not even in 2
@@ -7,8 +7,8 @@
  *     response  correlationId int32                                     all versions
  *               tagged fields                                           from 1 on
  *
- * A flexible body has header 2 (request) and 1 (response). The one exception is the response of ApiVersions, which has header
- * 0 in every version: a client that guessed the version wrong must still be able to read it.
+ * A flexible body has header 2 (request) and 1 (response). The one exception is the ApiVersions response, which has
+ * header 0 in every version: a client that guessed the version wrong must still be able to read it.
  */
 import { type Rope, startingWith } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
@@ -18,7 +18,7 @@ import type { WireWriter } from './writer.ts'
 export type RequestHeaderVersion = 0 | 1 | 2
 export type ResponseHeaderVersion = 0 | 1
 
-/** The part of a request header that has the same place in every version. */
+/** The fields of a request header that are at the same position in every version. */
 export interface RequestPrefix {
   readonly apiKey: number
   readonly apiVersion: number
@@ -29,10 +29,13 @@ export interface RequestHeader extends RequestPrefix {
   readonly clientId: string | null
 }
 
-/** The least that a request can be: a header of version 0. */
+/** The minimum size of a request: a header of version 0. */
 export const requestPrefixBytes = 8
 
-/** Who asks for what: all that may be read of a request whose API or version is not known. */
+/**
+ * Reads the API key, version and correlation id. Nothing more can be parsed from a request whose API or version is
+ * unknown.
+ */
 export function peekRequest(frame: Rope): RequestPrefix {
   if (frame.length < requestPrefixBytes) throw new ProtocolError('a request is shorter than its header')
   const prefix = startingWith(frame, requestPrefixBytes)

@@ -1,6 +1,6 @@
 /**
- * Kafka's protocol errors: the outcomes told to clients, by name and code. Handlers speak of names; codes appear only where
- * bytes are written.
+ * Kafka's protocol error codes, by name. Handlers use the names; the numeric codes appear only in encoding and
+ * decoding.
  */
 export const kafkaErrors = {
   UNKNOWN_SERVER_ERROR: -1,

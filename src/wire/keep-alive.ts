@@ -1,40 +1,46 @@
 /**
- * When one connection between two nodes sends a sign of life, and when its silence means that the peer is gone. Pure: all times are given.
+ * The keep-alive logic of one connection between two nodes: when to send a keep-alive frame, and when silence means
+ * that the peer is gone. It is pure: the caller passes in all times.
  *
- *     in use   `alive` after `aliveMs` without a frame; the peer may be silent for `silentMsMax`
- *     idle     no message in either direction for `idleAfterMs`: `idle` at once, and then after `idleMs` without a frame
+ * - In use: a node sends `alive` after `aliveMs` without a frame. The peer may be silent for `silentMsMax`.
+ * - Idle, after `idleAfterMs` without a message in either direction: a node sends `idle` at once, and again after each
+ *   `idleMs` without a frame.
  *
- * A node applies the long limit only when the peer has sent `idle`, and only until it sends a message itself. The peer receives that message
- * later than it was sent, so it sends `alive` for at least as long as the sender expects it, however long either of them stalls.
+ * A node applies the longer idle timeout only after the peer has sent `idle`, and only until it sends a message itself.
+ * The peer receives that message after it was sent, so the peer sends `alive` for at least as long as the sender
+ * expects it, however long either node stalls.
  */
 
 export interface KeepAliveTiming {
   readonly aliveMs: number
   readonly silentMsMax: number
-  /** Infinity for a peer that does not know `idle`. */
+  /** Infinity for a peer whose protocol version lacks `idle`. */
   readonly idleAfterMs: number
   readonly idleMs: number
 }
 
-/** Of the connection, by the monotonic clock. */
+/** The connection's latest activity, by the monotonic clock. */
 export interface Traffic {
-  /** The last bytes, also of a frame that is not complete. */
+  /** When bytes were last received, including those of an incomplete frame. */
   readonly heardAtMs: number
   readonly spokeAtMs: number
-  /** This node does not read: it cannot know what waits, nor whether the peer is silent. */
+  /** Whether this node has paused reading. It then cannot know whether data is waiting or the peer is silent. */
   readonly isPaused: boolean
 }
 
-/** `routine`: a message that idle nodes exchange, too. It shows that the peer lives, and leaves the connection idle. */
+/**
+ * The kind of a frame. `routine` is a message that idle nodes exchange too: it shows that the peer is alive, but leaves
+ * the connection idle.
+ */
 export type FrameUse = 'message' | 'routine' | 'alive' | 'idle'
 
 export class KeepAlive {
   readonly #timing: KeepAliveTiming
   #sentMs: number
   #receivedMs: number
-  /** When the last frame that was no message was complete. */
+  /** When the last `alive`, `idle` or `routine` frame was completely received. */
   #signMs: number
-  /** When this node began to expect signs of life at the short interval. */
+  /** When this node began to expect keep-alives at the short interval. */
   #expectsSinceMs: number
   #isPeerIdle = false
   #hasSaidIdle = false
@@ -59,10 +65,11 @@ export class KeepAlive {
     if (use !== 'routine') this.#isPeerIdle = use === 'idle'
   }
 
-  /** To be asked every `aliveMs`; the caller sends what it returns. */
+  /** Returns the keep-alive frame that the caller must send now, or null. Call it every `aliveMs`. */
   due({ heardAtMs, spokeAtMs, isPaused }: Traffic, nowMs: number): 'alive' | 'idle' | null {
     const { aliveMs, idleAfterMs, idleMs } = this.#timing
-    // The sender of a large frame expects signs of life before its last byte is here.
+    // Counts a paused read or a partly received frame as a message. The sender of a large frame expects keep-alives
+    // before its last byte arrives.
     if (isPaused) this.#receivedMs = nowMs
     else if (heardAtMs > this.#signMs) this.#receivedMs = Math.max(this.#receivedMs, heardAtMs)
     const isIdle = nowMs - Math.max(this.#sentMs, this.#receivedMs) >= idleAfterMs
@@ -72,12 +79,12 @@ export class KeepAlive {
     return isIdle ? 'idle' : 'alive'
   }
 
-  /** Whether the peer will soon be free to fall silent, unless it is sent a message. */
+  /** Whether the peer may soon switch to the idle interval, unless this node sends it a message. */
   needsWaking(nowMs: number): boolean {
     return nowMs - this.#sentMs >= this.#timing.idleAfterMs / 2
   }
 
-  /** The limit that the peer's silence has passed; null while it has not. */
+  /** Returns the timeout that the peer's silence has exceeded, or null if it has not timed out. */
   passedLimitMs({ heardAtMs, isPaused }: Traffic, nowMs: number): number | null {
     const { silentMsMax, idleMs } = this.#timing
     if (isPaused) return null
@@ -91,17 +98,20 @@ export class KeepAlive {
   }
 }
 
-/** Every pair of nodes compares clocks for as long as it is connected. */
+/** Clock comparisons are routine: every pair of nodes exchanges them as long as it is connected. */
 export const isRoutine = ({ type }: { readonly type: string }): boolean => type === 'askTime' || type === 'time'
 
 export type PeerKeepAlive = Omit<KeepAliveTiming, 'idleAfterMs'>
 
 export const keepAliveTiming: PeerKeepAlive = { aliveMs: 250, silentMsMax: 1_500, idleMs: 5_000 }
 
-/** `control` shows that an idle peer lives. The other connections only have to stay in the tables of firewalls. */
+/**
+ * The other connections send `idle` this many times less often than `control`. `control` shows that an idle peer is
+ * alive; the others only need to stay in firewalls' connection tables.
+ */
 const otherChannelsFactor = 12
 
-/** `version`: of the protocol between the two nodes; release c701309 speaks 0. */
+/** `version` is the inter-node protocol version of the connection. Release c701309 speaks version 0. */
 export function timingOf(
   { aliveMs, silentMsMax, idleMs }: PeerKeepAlive,
   channel: string,

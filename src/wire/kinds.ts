@@ -1,6 +1,6 @@
 /**
- * Unions of messages between nodes, from tables: each kind of a union has a number and a table of its fields. A union's codec
- * names every kind, so that one without an encoding does not compile.
+ * Codecs for the unions of inter-node messages. Each kind of message in a union has a number and a schema of its
+ * fields. A union's codec must name every kind, so a kind without an encoding does not compile.
  */
 import { readBody, writeBody } from './compile.ts'
 import type { Body, Draft, Message } from './messages/schema.ts'
@@ -9,29 +9,38 @@ import type { WireReader } from './reader.ts'
 import type { StoredBatch } from './record-batch.ts'
 import type { WireWriter } from './writer.ts'
 
-/** The versions of the protocol between nodes that this program speaks; a connection uses the highest that both sides do. */
+/**
+ * The lowest and highest inter-node protocol version that this build speaks. A connection uses the highest version that
+ * both sides support.
+ */
 export const peerVersions = [0, 2] as const
 
-/** What every table of a message between nodes has in common. A field that comes later begins with the version that brings it. */
+/**
+ * The properties shared by all schemas of inter-node messages. A field that is added later starts at the version that
+ * introduces it.
+ */
 export const betweenNodes = { apiKey: -1, flexibleSince: 0, versions: peerVersions } as const
 
-/** For a kind of message that version 1 brings. It is never sent to a node that speaks only version 0. */
+/** For a kind of message introduced in version 1. It is never sent to a node that speaks only version 0. */
 export const sinceVersion1 = { ...betweenNodes, versions: [1, peerVersions[1]] } as const
 
 export const sinceVersion2 = { ...betweenNodes, versions: [2, peerVersions[1]] } as const
 
-/** One kind of a union: `Fields` is the message without its `type`. */
+/** One kind of message in a union. `Fields` is the message without its `type`. */
 export interface Kind<Fields> {
   readonly code: number
   readonly table: Message
-  /** Where a message has batches they travel behind the row, as they are stored. */
+  /**
+   * Converts a message to its schema's row. A message's batches are not in the row: they follow it in their stored
+   * format.
+   */
   readonly toRow: (fields: Fields) => object
   readonly fromRow: (row: never, batches: readonly StoredBatch[]) => Fields
 }
 
-/** A kind whose fields are the table's own. */
+/** Defines a kind whose fields are exactly those of its schema. */
 export function kind<T extends Message>(code: number, table: T): Kind<Body<T>>
-/** A kind whose fields are said otherwise in its table, or which has batches. */
+/** Defines a kind whose fields need converting to and from its schema, or which has batches. */
 export function kind<T extends Message, Fields>(
   code: number,
   table: T,
@@ -45,7 +54,7 @@ export function kind(code: number, table: Message, toRow: unknown = same, fromRo
 const same = (fields: object): object => fields
 
 type Union = { readonly type: string }
-/** The fields that a kind of a union has. */
+/** The fields of one kind of message in a union, without `type`. */
 export type FieldsOf<M extends Union, Type extends M['type']> = Omit<Extract<M, { readonly type: Type }>, 'type'>
 export type Kinds<M extends Union> = { readonly [Type in M['type']]: Kind<FieldsOf<M, Type>> }
 
@@ -59,7 +68,7 @@ export class UnionCodec<M extends Union> {
     this.#byCode = new Map(entries.map(entry => [entry[1].code, entry]))
   }
 
-  /** By number, in the order of their table. */
+  /** The numbers of all kinds, in the order of their definition. */
   get codes(): readonly number[] {
     return [...this.#byType.values()].map(({ code }) => code)
   }
@@ -77,13 +86,13 @@ export class UnionCodec<M extends Union> {
     return this.#kindOf(message).code
   }
 
-  /** Writes all but the batches. */
+  /** Writes a message without its batches. */
   write(to: WireWriter, version: number, message: M): void {
     const { table, toRow } = this.#kindOf(message)
     writeBody(table, version, to, toRow(message) as Draft<Message>)
   }
 
-  /** Throws `ProtocolError` for what no `write` wrote. */
+  /** Reads a message. Throws `ProtocolError` for bytes that `write` could not have produced. */
   read(code: number, from: WireReader, version: number, batches: readonly StoredBatch[]): M {
     const entry = this.#byCode.get(code)
     if (entry === undefined || entry[1].table.versions[0] > version)
@@ -91,7 +100,7 @@ export class UnionCodec<M extends Union> {
     const [type, { table, fromRow }] = entry
     const row = readBody(table, version, from) as never
     from.finish()
-    // The object is new, and to copy it would cost more than to read it.
+    // Sets `type` in place: the object is new, and copying it would cost more than decoding it.
     const message = fromRow(row, batches) as { type?: string }
     message.type = type
     return message as M

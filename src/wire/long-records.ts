@@ -1,4 +1,7 @@
-/** Records with very long arrays, written and read in steps. The bytes are those of `encodeRecord`. */
+/**
+ * Encodes and decodes records with very long arrays incrementally, in steps. The bytes are the same as those of
+ * `encodeRecord`.
+ */
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import { StepMeter, type Steps } from '../io/steps.ts'
 import { memberReaders, memberWriters } from './compile.ts'
@@ -6,7 +9,10 @@ import type { Body, Draft, Message, StructNode } from './messages/schema.ts'
 import { WireReader } from './reader.ts'
 import { WireWriter } from './writer.ts'
 
-/** For a draft: an array whose elements are made only when they are written. A writer needs no more than its length and an iterator. */
+/**
+ * Returns a stand-in for an array in a draft, whose elements are created only as they are written. A writer needs only
+ * its length and an iterator.
+ */
 export function lazily<T, Row>(items: readonly T[], toRow: (item: T) => Row): readonly Row[] {
   const rows = {
     length: items.length,
@@ -17,7 +23,7 @@ export function lazily<T, Row>(items: readonly T[], toRow: (item: T) => Row): re
   return rows as unknown as readonly Row[]
 }
 
-/** Copied in one step. */
+/** How many bytes are copied in one step. */
 const copiedBytesMax = 4 << 20
 
 interface Output {
@@ -30,8 +36,9 @@ type Row = Readonly<Record<string, unknown>>
 type RowWriter = (output: Output, row: Row) => Steps<void> | null
 
 /**
- * `path` names an array of the body, an array of its elements, and so on; steps end between their elements. The draft must not change
- * meanwhile. The table is compact, as all on disk are.
+ * Returns an incremental encoder. `path` names an array in the body, then an array in that array's elements, and so on;
+ * a step ends between such elements. The draft must not change during the encoding. The schema must be flexible
+ * (compact), as all on-disk schemas are.
  */
 export function longRecordEncoder<M extends Message>(table: M, version: number, path: readonly string[]) {
   const write = rowWriter(table.body, version, path)
@@ -86,7 +93,7 @@ function* joined(pieces: readonly Buffer[]): Steps<Buffer> {
   return whole
 }
 
-/** Like `decodeRecord`, with `path` as above. */
+/** Like `decodeRecord`, but in steps. `path` is as for `longRecordEncoder`. */
 export function* decodeLongRecord<M extends Message>(
   table: M,
   version: number,

@@ -1,21 +1,27 @@
-/** What lies on disk is written from the same kind of tables as what goes over the wire, compact from its first version. */
+/**
+ * On-disk records are encoded from the same kind of schemas as wire messages, and are flexible (compact) from their
+ * first version.
+ */
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import { readBody, writeBody } from './compile.ts'
 import type { Body, Draft, Message } from './messages/schema.ts'
 import { WireReader } from './reader.ts'
 import { WireWriter } from './writer.ts'
 
-/** What every table of something on disk has in common. */
+/** The properties shared by all on-disk schemas. */
 export const onDisk = { apiKey: -1, flexibleSince: 0 } as const
 
-/** Writes at the newest version that this program knows, unless told another. */
+/** Encodes a record, by default in the newest version that this build knows. */
 export function encodeRecord<M extends Message>(table: M, value: Draft<M>, version = table.versions[1]): Buffer {
   const writer = new WireWriter()
   writeBody(table, version, writer, value)
   return flattenRope(writer.finish())
 }
 
-/** The same in pieces. A very long field of bytes is not copied, and must stay as it is while they are used. */
+/**
+ * Like `encodeRecord`, but returns several buffers. A very large bytes field is not copied, and must not change while
+ * the buffers are in use.
+ */
 export function encodeRecordPieces<M extends Message>(table: M, value: Draft<M>): readonly Buffer[] {
   const writer = new SharingWriter()
   writeBody(table, table.versions[1], writer, value)

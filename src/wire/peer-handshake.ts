@@ -1,17 +1,18 @@
 /**
- * How two nodes introduce themselves, before anything else goes over a connection (docs/formats/peer.md):
+ * The handshake between two nodes, which precedes all other traffic on a connection (docs/formats/peer.md):
  *
  *     dialer                                   acceptor
- *       │ hello: who I am, versions, a nonce ────► │
- *       │ ◄──────── welcome: the same of the other │   or why not
- *       │ proof ─────────────────────────────────► │   or why not
- *       │ ◄──────────────────────── verdict: proof │   or why not
+ *       │ hello: identity, versions, a nonce ────► │
+ *       │ ◄─────── welcome: the same, of acceptor  │   or a refusal
+ *       │ proof ─────────────────────────────────► │   or a refusal
+ *       │ ◄──────────────────────── verdict: proof │   or a refusal
  *
- * A proof is a keyed hash of both introductions: whoever has the cluster's secret can make it, and it says nothing about the
- * secret. The dialer proves first, as anybody can dial. Hello and welcome keep version 0 for ever, so that programs of any two
- * versions can tell each other that they do not understand each other; they grow by tagged fields.
+ * A proof is a keyed hash of the hello and the welcome. Only a holder of the cluster's secret can compute it, and it
+ * reveals nothing about the secret. The dialer proves first, because any host can open a connection. Hello and welcome
+ * stay at version 0 forever and grow only by tagged fields, so that any two releases can tell each other that they are
+ * incompatible.
  *
- * Pure: the secret, the nonces and the judgement of who may connect are arguments.
+ * This file is pure: the secret, the nonces and the decision on which nodes may connect are arguments.
  */
 import { type DiskId, type NodeId, noTopicId, type TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
@@ -41,74 +42,82 @@ import { anyNode } from './peer-join.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { WireReader } from './reader.ts'
 
-/** What a connection is for. `ask`: only to learn who is there. `join`: to get a node id (`peer-join.ts`). */
+/**
+ * The purpose of a connection. `ask` only queries the peer's identity, and `join` requests a node id (`peer-join.ts`).
+ */
 export const peerChannels = ['ask', 'control', 'data', 'calls', 'join'] as const
 export type PeerChannel = (typeof peerChannels)[number]
 
-/** Why two nodes do not talk to each other. By their numbers on the wire; new ones come at the end. */
+/** The reasons for refusing a handshake. The index is the wire value, so new reasons must be appended. */
 export const refusals = [
   'none',
-  /** Not a node of tidelog, or a damaged connection. */
+  /** The peer is not a tidelog node, or the data is corrupt. */
   'garbage',
-  /** No version of the protocol that both speak, or no feature level. */
+  /** The nodes have no protocol version or no feature level in common. */
   'version',
   'other cluster',
   /** The acceptor is not the node that the dialer wanted. */
   'other node',
-  /** Somebody else goes by the dialer's id. */
+  /** Another node already uses the dialer's id. */
   'id in use',
   'no secret',
   'wrong secret',
-  /** The acceptor has no cluster yet; to be tried again. */
+  /** The acceptor has no cluster yet. The dialer should retry. */
   'not ready',
-  /** The cluster has given up the disk of one of the two. */
+  /** The cluster has declared the disk of one of the two nodes lost. */
   'lost disk',
-  /** Only one of the two is stateless. */
+  /** Only one of the two nodes is stateless. */
   'other mode',
 ] as const
 export type Refusal = Exclude<(typeof refusals)[number], 'none'>
 
-/** What a node says about itself. */
+/** The identity and state that a node announces in the handshake. */
 export interface NodeFacts {
-  /** Null: its data directory is empty, and it looks for a cluster. */
+  /** Null if the node's data directory is empty and it is still searching for a cluster. */
   readonly clusterId: TopicId | null
   readonly nodeId: NodeId
-  /** Null without a cluster. */
+  /** Null if the node has no cluster yet. */
   readonly diskId: DiskId | null
   /** Counts the starts of the node. */
   readonly incarnation: number
-  /** Lowest and highest level of the metadata's commands that the program knows. */
+  /** The lowest and highest feature level of the metadata that this build supports. */
   readonly featureLevels: readonly [number, number]
-  /** All nodes that it was told of, itself among them, in order. */
+  /** All nodes that this node was told of, including itself, sorted by id. */
   readonly members: readonly NodeId[]
-  /** The latest disks that its cluster went on without, `lostDisksMax` at most. */
+  /** The disks that its cluster most recently declared lost, at most `lostDisksMax`. */
   readonly lostDisks: readonly DiskId[]
-  /** Where other nodes reach it, by its own settings. Null: its release does not say. */
+  /** The node's inter-node address, from its own settings. Null if its release does not send one. */
   readonly address: { readonly host: string; readonly port: number } | null
-  /** Its data directory has lost state, or was a backup or rejoining at this start. Left out for no. */
+  /**
+   * Whether its data directory has lost state, or was restored from a backup or was rejoining at this start. Defaults
+   * to false.
+   */
   readonly hasLostState?: boolean
-  /** Left out for an ordinary node. */
+  /** Omitted unless the node is stateless. */
   readonly stateless?: StatelessFacts
 }
 
-/** The cluster's secret, for those who have it. */
+/** Signs and verifies proofs with the cluster's shared secret. */
 export interface Secret {
   sign(message: Buffer): Buffer
-  /** Takes as long for a wrong proof as for a right one. */
+  /** Compares in constant time. */
   verify(message: Buffer, proof: Buffer): boolean
 }
 
-/** What both sides bring. */
+/** The inputs that each side needs for a handshake. */
 export interface Introduction {
   readonly self: NodeFacts
   readonly secret: Secret | null
   /** Random, and never used twice. */
   readonly nonce: Buffer
-  /** Whether to talk to this node; asked before it has proved anything. */
+  /** Returns the reason to refuse this peer, or null to accept it. It is called before the peer has proved anything. */
   readonly judge: (peer: NodeFacts, channel: PeerChannel) => Refusal | null
-  /** `self` as it is told to a dialer that has introduced itself. Left out for the same. */
+  /** Returns the version of `self` to send to a particular dialer, after its hello. Defaults to `self`. */
   readonly selfFor?: (peer: NodeFacts) => NodeFacts
-  /** Whether `self` is still true: who asks may rely on it from the verdict on. */
+  /**
+   * Whether `self` is still accurate. It is checked before the verdict, because the dialer may rely on `self` from then
+   * on.
+   */
   readonly isCurrent: () => boolean
 }
 
@@ -123,24 +132,27 @@ export type HandshakeStep =
   | { readonly is: 'agreed'; readonly send: PeerFrame | null; readonly agreement: Agreement }
   | {
       readonly is: 'refused'
-      /** To be sent before the connection is closed. */
+      /** A frame to send before closing the connection, if any. */
       readonly send: PeerFrame | null
       readonly why: Refusal
-      /** Null where nobody has said who he is. */
+      /** Null if the peer has not identified itself. */
       readonly peer: NodeFacts | null
       readonly versions: readonly [number, number] | null
     }
 
 export const nonceBytes = 32
-/** So many fit into an introduction. */
+/** The number of lost disks that fit into a hello or welcome. */
 export const lostDisksMax = 64
-/** Longer ones are not read of somebody who has not proved anything. */
+/** Limit on the size of a frame from a peer that is not yet authenticated. */
 export const handshakeBytesMax = 4096
 
 export const hasGivenUp = ({ lostDisks }: NodeFacts, { diskId }: NodeFacts): boolean =>
   diskId !== null && lostDisks.includes(diskId)
 
-/** `self` names only the latest of `all` its lost disks. The peer's takes the place of the oldest, if it was lost before these. */
+/**
+ * Makes sure that `self` names the peer's disk if it is among `all` lost disks. `self` lists only the most recent ones,
+ * so an older lost disk of the peer replaces the oldest entry.
+ */
 export function namingLostDisk(self: NodeFacts, all: ReadonlySet<DiskId>, peer: NodeFacts | null): NodeFacts {
   if (peer?.diskId == null || !all.has(peer.diskId) || hasGivenUp(self, peer)) return self
   return { ...self, lostDisks: [peer.diskId, ...self.lostDisks.slice(1)] }
@@ -170,7 +182,7 @@ const introduction = { magic: uint32, from: int16, to: int16, facts, hasSecret: 
 const hello = message({
   name: 'PeerHello',
   ...forEver,
-  /** `wanted`: the node that should be there, by the dialer's settings; -1 for any. */
+  /** `wanted` is the node id that the dialer's settings expect at this address, or -1 for any. */
   body: { ...introduction, channel: int8, wanted: int32 as Type<NodeId> },
 })
 const welcome = message({ name: 'PeerWelcome', ...forEver, body: { ...introduction, refusal: int8 } })
@@ -179,7 +191,7 @@ const proof = message({ name: 'PeerProof', ...forEver, body: { proof: bytes, ref
 type Hello = Body<typeof hello>
 type Welcome = Body<typeof welcome>
 
-/** Both have said who they are. */
+/** The state after hello and welcome have been exchanged. */
 interface Greeted {
   readonly agreement: Agreement
   readonly transcript: Buffer
@@ -187,7 +199,7 @@ interface Greeted {
 
 const noProof = Buffer.alloc(0)
 
-/** The side that connected. */
+/** The handshake of the node that opened the connection. */
 export class DialerHandshake {
   readonly #own: Introduction
   readonly #channel: PeerChannel
@@ -208,7 +220,7 @@ export class DialerHandshake {
     return frame
   }
 
-  /** Throws `ProtocolError` for what is no answer. */
+  /** Handles the acceptor's next frame. Throws `ProtocolError` if it is not the expected response. */
   take(frame: ReceivedFrame): HandshakeStep {
     return this.#greeted === null ? this.#onWelcome(frame) : this.#onVerdict(frame, this.#greeted)
   }
@@ -239,7 +251,7 @@ export class DialerHandshake {
   }
 }
 
-/** The side that was connected to. */
+/** The handshake of the node that accepted the connection. */
 export class AcceptorHandshake {
   readonly #own: Introduction
   #greeted: Greeted | null = null
@@ -248,7 +260,7 @@ export class AcceptorHandshake {
     this.#own = own
   }
 
-  /** Throws `ProtocolError` for what no dialer says. */
+  /** Handles the dialer's next frame. Throws `ProtocolError` if it is not the expected one. */
   take(frame: ReceivedFrame): HandshakeStep {
     return this.#greeted === null ? this.#onHello(frame) : this.#onProof(frame, this.#greeted)
   }
@@ -323,7 +335,7 @@ function toFacts(row: Hello['facts']): NodeFacts {
   }
 }
 
-/** Why these two cannot talk, whoever dialled. */
+/** Returns why the two nodes are incompatible, or null if they are not. Both sides run this check. */
 function misfit(own: Introduction, theirs: Hello | Welcome, peer: NodeFacts, channel: PeerChannel): Refusal | null {
   const [lowest, highest] = own.self.featureLevels
   const [theirLowest, theirHighest] = peer.featureLevels
@@ -332,7 +344,7 @@ function misfit(own: Introduction, theirs: Hello | Welcome, peer: NodeFacts, cha
   return own.judge(peer, channel)
 }
 
-/** -1: none. */
+/** The highest protocol version that both nodes support, or -1 if there is none. */
 function commonVersion({ from, to }: { readonly from: number; readonly to: number }): number {
   const version = Math.min(to, peerVersions[1])
   return version >= Math.max(from, peerVersions[0]) ? version : -1
@@ -352,13 +364,13 @@ function readIntroduction<M extends typeof hello | typeof welcome>(
 function refusalOf(place: number): Refusal | null {
   if (place === 0) return null
   const why = refusals[place]
-  // A newer program may know more reasons.
+  // A newer release may send reasons that this one does not know.
   return why === undefined || why === 'none' ? 'version' : why
 }
 
 type Role = 'dialer' | 'acceptor'
 
-/** The role is part of it, so that nobody's proof is good for the other side. */
+/** The bytes to sign. They include the role, so that one side's proof cannot be replayed as the other's. */
 const statement = (role: Role, transcript: Buffer) => Buffer.concat([Buffer.from(`tidelog ${role} `), transcript])
 
 function prove(kind: number, secret: Secret | null, role: Role, transcript: Buffer): PeerFrame {

@@ -1,6 +1,6 @@
 /**
- * What nodes tell each other about who is in the cluster (docs/formats/peer.md): the response to a node that wants to join, and the
- * addresses of the nodes that the sender is connected with. The request to join is the handshake itself, on the channel `join`.
+ * Inter-node messages about cluster membership (docs/formats/peer.md): the response to a node that wants to join, and
+ * the addresses of the sender's connected peers. The join request is the handshake itself, on the channel `join`.
  */
 import { type NodeId, noTopicId, type TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
@@ -23,7 +23,7 @@ import { connectionKinds, type PeerFrame, type ReceivedFrame, writePeerFrame } f
 import { ProtocolError } from './protocol-error.ts'
 import { WireReader } from './reader.ts'
 
-/** In the place of the id of a node that has none yet, or that is known by its address only. */
+/** The placeholder id for a node that has no id yet, or that is known only by its address. */
 export const anyNode = -1 as NodeId
 
 /** A node, and its inter-node address. */
@@ -39,15 +39,18 @@ export interface Admitted {
   readonly nodeId: NodeId
   /** The other nodes. */
   readonly nodes: readonly PeerAddress[]
-  /** The cluster's object store; left out or '' for none. */
+  /** The URL of the cluster's object store. Omitted or '' if there is none. */
   readonly storeUrl?: string
 }
 
-/** `wait`: ask again. `unreachable`: the node was dialled back in vain. `refused`: asking again changes nothing. */
+/**
+ * With `wait`, the joining node should retry. `unreachable` means that connecting back to the joining node failed.
+ * `refused` is final.
+ */
 export type JoinResponse = Admitted | { readonly is: 'wait' | 'unreachable' | 'refused'; readonly why: string }
 
 const outcomes = ['admitted', 'wait', 'unreachable', 'refused'] as const
-/** They grow by tagged fields, as the handshake does. */
+/** These messages stay at version 0 and grow by tagged fields, as the handshake does. */
 const forEver = { apiKey: -1, flexibleSince: 0, versions: [0, 0] } as const
 const nodeId = int32 as Type<NodeId>
 const nodes = array(struct({ nodeId, host: string, port: int32 }))

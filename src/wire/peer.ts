@@ -1,12 +1,12 @@
 /**
- * Frames between nodes (docs/formats/peer.md): a head, which is a message's row, and behind it what is as it is stored or as it came:
- * record batches, or a request or an answer of Kafka's protocol.
+ * Frames between nodes (docs/formats/peer.md). The head holds a message's fields. The optional body holds unmodified
+ * bytes: record batches as they are stored, or a Kafka request or response as it was received.
  *
  *     length int32 │ kind │ body │ head bytes │ checksum │ head … │ body …
  *
- * The checksum covers what has none of its own; a record batch has one, but for its first bytes. So whoever sends a batch does
- * not look through it, and whoever is sent one does, once. What nodes say to each other is never guessed at: a frame that is
- * not as it was sent ends its connection.
+ * The frame's checksum covers only bytes that have no checksum of their own. Of a record batch it covers just the first
+ * bytes, which the batch's CRC omits. The sender therefore does not scan a batch, and the receiver scans it once. A
+ * corrupted frame is never interpreted: it closes the connection.
  */
 import { holdMemory } from '../base/buffer-pool.ts'
 import { crc32cOfStretch } from '../base/crc32c.ts'
@@ -22,23 +22,23 @@ import {
 } from './record-batch.ts'
 import { WireWriter } from './writer.ts'
 
-/** Kind, body, head bytes and checksum. */
+/** The size of the fields kind, body type, head length and checksum. */
 const preambleBytes = 10
 const checksumAt = 6
-/** Room for the start of an append. */
+/** The initial buffer size, enough for the preamble and head of an append. */
 const headBytesUsual = 96
-/** The least that a frame has behind its length. */
+/** The minimum frame size, excluding the length prefix. */
 export const peerFrameBytesMin = preambleBytes
 
-/** Where the head begins in a frame that is written. */
+/** The position of the head in an outgoing frame, which includes the length prefix. */
 export const headFrom = frameLengthBytes + preambleBytes
 
-/** What is behind the head, by its number. */
+/** The wire values of the body types. */
 const bodies = { none: 0, bytes: 1, batches: 2 } as const
 
-/** The numbers of frames that are the connection's own; messages have others, from 16 on. */
+/** The kinds of the frames that manage the connection itself. Messages have other numbers, from 16 on. */
 export const connectionKinds = {
-  /** Nothing else was to be said: the sender lives. */
+  /** A keep-alive, sent when the sender has nothing else to send. */
   alive: 0,
   call: 1,
   answer: 2,
@@ -46,9 +46,9 @@ export const connectionKinds = {
   welcome: 4,
   proof: 5,
   verdict: 6,
-  /** From version 1 on: the sender lives, and will say so seldom until the next message. */
+  /** From version 1 on: a keep-alive that announces the long idle interval, which lasts until the next message. */
   idle: 7,
-  /** From version 1 on: counts as a message, and so ends that. */
+  /** From version 1 on: counts as a message, and so ends the idle state. */
   wake: 8,
   joinResponse: 80,
   addresses: 81,
@@ -56,16 +56,16 @@ export const connectionKinds = {
 
 /** A frame to be sent, its length included. */
 export interface PeerFrame extends Rope {
-  /** The batches in it, whose memory must stay as it is until the frame was sent. */
+  /** The batches in the frame. Their memory must not change until the frame has been sent. */
   readonly batches: readonly StoredBatch[]
 }
 
 export interface ReceivedFrame {
   readonly kind: number
-  /** Memory of its own, where that of the frame will be used again. */
+  /** A copy if the frame's memory will be reused, so it is always safe to keep. */
   readonly head: Buffer
   readonly batches: readonly StoredBatch[]
-  /** What is behind the head of a frame without batches. */
+  /** The body of a frame without batches. */
   readonly bytes: Rope
 }
 
@@ -86,7 +86,7 @@ export function writePeerFrame(
   return finished(start, { chunks, length, batches }, checksum)
 }
 
-/** A frame around bytes that nobody has summed. */
+/** Builds a frame whose body is raw bytes. They have no checksum of their own, so the frame's covers them all. */
 export function writePeerBytes(kind: number, writeHead: (to: WireWriter) => void, bytes: Rope): PeerFrame {
   const start = startOf(kind, bodies.bytes, writeHead)
   const checksum = crc32cOfRope(bytes, 0, bytes.length, sumOfStart(start))
@@ -97,7 +97,7 @@ export function writePeerBytes(kind: number, writeHead: (to: WireWriter) => void
   )
 }
 
-/** Takes apart what a `FrameReader` cut out. Throws `ProtocolError` for all that was not written as above. */
+/** Parses and verifies a frame from a `FrameReader`. Throws `ProtocolError` if it is malformed or corrupt. */
 export function readPeerFrame(frame: ArrivedFrame): ReceivedFrame {
   if (frame.length < preambleBytes) throw new ProtocolError('a frame between nodes is too short')
   const preamble = startingWith(frame, preambleBytes)
@@ -153,7 +153,7 @@ function summed(body: number, rest: Rope, batches: readonly StoredBatch[], check
   }
 }
 
-/** Record batches, one behind the other, each as it must be to be kept. */
+/** Splits a body into record batches, and verifies that each is valid enough to be stored. */
 function cutBatches(rope: Rope, isLent: boolean): StoredBatch[] {
   const batches: StoredBatch[] = []
   for (let rest = rope; rest.length > 0; ) {
@@ -163,7 +163,7 @@ function cutBatches(rope: Rope, isLent: boolean): StoredBatch[] {
       throw new ProtocolError('a record batch between nodes has no valid header')
     }
     const bytes = sliceRope(rest, 0, header.bytes)
-    // Written so that NaN fails, too.
+    // The comparisons are written so that NaN fails too.
     const isPlaced = header.baseOffset >= 0 && header.lastOffsetDelta >= 0 && header.producerId >= -1
     if (!isPlaced || !batchCrcMatches(bytes, header)) throw new ProtocolError('a record batch between nodes is corrupt')
     batches.push(isLent ? { header, bytes, hold: () => holdMemory(bytes.chunks) } : { header, bytes })

@@ -1,6 +1,6 @@
 /**
- * What a peer sent, or would be sent, is not Kafka's protocol. It ends one connection and nothing else: no other error ever
- * comes out of the codecs, however the bytes look.
+ * The bytes that a peer sent, or that would be sent to it, violate Kafka's protocol. The error closes that one
+ * connection and affects nothing else. The codecs throw no other error, whatever the input.
  */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError'

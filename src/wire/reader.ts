@@ -1,20 +1,21 @@
 /**
- * Reads Kafka's primitive types from a rope, wherever its chunks end. Nothing is trusted: a length is compared with what is
- * left before anything is made of it, and whatever is wrong is a `ProtocolError`.
+ * Reads Kafka's primitive types from a rope, across chunk boundaries. The input is untrusted: every length is checked
+ * against the remaining bytes before it is used, and any malformed input throws `ProtocolError`.
  *
- * Numbers that lie within a chunk, which is nearly all of them, are read in place; one that spans chunks is gathered first.
+ * Nearly all numbers lie within one chunk and are read in place. One that spans chunks is first copied into a single
+ * buffer.
  */
 import type { TopicId } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeFrom } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { latin1Of, uuidOf } from './recent-strings.ts'
 
-/** Kafka's bound for any string. */
+/** Kafka's limit on the length of any string. */
 export const stringBytesMax = 0x7fff
 
 /**
- * How many array elements and tagged fields one message may hold in all. Small elements become far larger as objects, so that
- * the bytes of a frame alone would not bound the memory and the time that it takes to read.
+ * Limit on the total number of array elements and tagged fields in one message. Small elements become much larger as
+ * objects, so the frame size alone would not bound the memory and time needed to decode it.
  */
 export const elementsMaxDefault = 1 << 16
 
@@ -26,7 +27,7 @@ export class WireReader {
   readonly #length: number
   #elementsLeft: number
   #next = 0
-  /** Bytes in the chunks before this one. */
+  /** The number of bytes in the chunks before the current one. */
   #before = 0
   #chunk: Buffer = noChunk
   #at = 0
@@ -46,7 +47,7 @@ export class WireReader {
     return this.#length - this.#before - this.#at
   }
 
-  /** Everything must have been read. */
+  /** Throws `ProtocolError` unless all bytes have been read. */
   finish(): void {
     if (this.remaining !== 0) throw new ProtocolError(`${this.remaining} bytes are left over at the end`)
   }
@@ -122,7 +123,7 @@ export class WireReader {
   /** A zigzag varint of at most 64 bits whose value is a safe integer. */
   varlong(): number {
     const first = this.#byte()
-    // Without the sign bit, so that the sum is exact all the way up to 2^53.
+    // Accumulates the magnitude without the sign bit, so that the sum stays exact up to 2^53.
     let magnitude = (first & 0x7f) >> 1
     let factor = 64
     for (let byte = first, count = 1; byte >= 0x80; factor *= 128, count++) {
@@ -135,7 +136,9 @@ export class WireReader {
     return value
   }
 
-  /** The length of something nullable: -1 for null. Compact lengths are stored plus one. */
+  /**
+   * These three methods read the length of a nullable value, which is -1 for null. A compact length is stored plus one.
+   */
   length16(): number {
     return this.#checkedLength(this.int16())
   }
@@ -148,7 +151,10 @@ export class WireReader {
     return this.#checkedLength(this.uvarint() - 1)
   }
 
-  /** Takes note of `count` elements of at least `elementBytesMin` each; refuses what cannot be there. */
+  /**
+   * Charges `count` elements against the message's element limit. Throws if that is exceeded, or if they cannot fit
+   * into the remaining bytes at `elementBytesMin` each.
+   */
   claimElements(count: number, elementBytesMin: number): void {
     if (count * elementBytesMin > this.remaining) {
       throw new ProtocolError(`${count} elements cannot lie in the ${this.remaining} bytes that are left`)
@@ -167,7 +173,7 @@ export class WireReader {
     return decodeUtf8(chunk, at, end)
   }
 
-  /** A view where the bytes lie in one chunk, else a copy. */
+  /** Returns a view if the bytes are in one chunk, and otherwise a copy. */
   bytes(length: number): Buffer {
     return this.#gather(length)
   }
@@ -196,14 +202,20 @@ export class WireReader {
     this.#at += left
   }
 
-  /** Whether the next byte is at hand and is 0, as in a section without tagged fields. It is read then. */
+  /**
+   * Consumes the next byte and returns true if it is in the current chunk and is 0, as in an empty tagged fields
+   * section.
+   */
   skipsZero(): boolean {
     const isZero = this.#at < this.#chunk.length && this.#chunk[this.#at] === 0
     if (isZero) this.#at++
     return isZero
   }
 
-  /** A section of tagged fields: `read` is called with each tag and says whether it knew and read it; else it is skipped. */
+  /**
+   * Reads a tagged fields section. `read` is called with each tag and returns whether it read the field. Unknown fields
+   * are skipped.
+   */
   taggedFields(read: (tag: number) => boolean): void {
     const count = this.uvarint()
     if (count === 0) return
@@ -226,7 +238,7 @@ export class WireReader {
     return this.#chunk[this.#at++] as number
   }
 
-  /** More than 32 bits are refused; zeros at the end are allowed, as everywhere in Kafka. */
+  /** Reads the rest of a varint. It rejects more than 32 bits, and allows redundant trailing zeros, as Kafka does. */
   #uvarintFrom(first: number): number {
     let value = first & 0x7f
     for (let shift = 7; shift < 28; shift += 7) {
@@ -242,7 +254,8 @@ export class WireReader {
   #int64(): number {
     const high = this.int32()
     const low = this.int32()
-    // What is computed V8 keeps as a double, in an object of its own, and with it every field that it is put in.
+    // Returns `low` directly if the value fits into 32 bits. V8 would keep a computed result as a heap-allocated
+    // double, and so would every field that it is stored in.
     return high === low >> 31 ? low : high * 0x1_0000_0000 + (low >>> 0)
   }
 
@@ -273,7 +286,7 @@ export class WireReader {
     return gathered
   }
 
-  /** What this chunk has of the next `length` bytes; at least one, when `length` is not 0. */
+  /** Consumes as many of the next `length` bytes as the current chunk has: at least one, unless `length` is 0. */
   #takePart(length: number): Buffer {
     if (this.#at === this.#chunk.length) this.#skipToBytes()
     const from = this.#at
@@ -290,7 +303,7 @@ export class WireReader {
   }
 }
 
-/** Nearly every string is ASCII, and those are the same in Latin-1, which needs no decoder. */
+/** Nearly every string is ASCII, which can be read as Latin-1 without a UTF-8 decoder. */
 function decodeUtf8(buffer: Buffer, from: number, to: number): string {
   for (let at = from; at < to; at++) {
     if ((buffer[at] as number) >= 0x80) return decodeStrictly(buffer.subarray(from, to))

@@ -1,7 +1,7 @@
 /**
- * Requests name the same client and topics again and again. To make a string of bytes is a call into Node, and every map that the new
- * string is looked up in must hash and compare it. So a small table keeps recent ones, each at the place of a hash of its bytes. A collision
- * only replaces the entry.
+ * A small cache of recently decoded strings, because requests repeat the same client ids and topic names. Creating a
+ * string from bytes is a call into Node, and every map lookup of a new string must hash and compare it. The cache is
+ * indexed by a hash of the bytes, and a collision just replaces the entry.
  */
 import { noTopicId, type TopicId } from '../base/ids.ts'
 
@@ -10,7 +10,7 @@ const lengthMax = 64
 
 const strings = new Array<string>(places).fill('')
 
-/** Of bytes that are known to be ASCII. */
+/** Returns the string for bytes that are known to be ASCII, from the cache if possible. */
 export function latin1Of(bytes: Buffer, from: number, to: number): string {
   const length = to - from
   if (length > lengthMax) return bytes.toString('latin1', from, to)
@@ -28,7 +28,7 @@ const uuids = new Array<TopicId>(places).fill(noTopicId)
 const uuidWords = new Int32Array(4 * places)
 const scratch = Buffer.alloc(16)
 
-/** Of its four words, the highest first. */
+/** Returns the hex string of a UUID from its four 32-bit words, most significant first. */
 export function uuidOf(a: number, b: number, c: number, d: number): TopicId {
   const place = (a ^ b ^ c ^ d) & (places - 1)
   const at = 4 * place

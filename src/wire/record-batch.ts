@@ -9,26 +9,29 @@ import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import { crc32cOfRope, type Rope, startingWith, writeIntoRope } from '../base/rope.ts'
 import { type Codec, codecs } from '../io/compute.ts'
 
-/** What a record without a timestamp has in its place. */
+/** The timestamp value of a record that has no timestamp. */
 export const noTimestamp = -1
 export const batchHeaderBytes = 61
-/** Base offset and length: what must be read to know where the batch ends. */
+/** The size of the base offset and length fields, which must be read to find the end of a batch. */
 export const batchPrefixBytes = 12
 /** The CRC covers from here to the end of the batch. */
 export const batchCrcFrom = 21
-/** The part before the checksummed part; it holds the checksum itself. */
+/** The size of the prefix that the CRC does not cover, including the CRC itself. */
 export const batchUnsummedBytes = batchCrcFrom
 
 export const codecMask = 0x07
 export const logAppendTimeBit = 0x08
 export const transactionalBit = 0x10
 export const controlBit = 0x20
-/** The base timestamp is when tombstones, or a transaction's marker, may go from a compacted log; records' times are relative to it. */
+/**
+ * If set, the base timestamp is the delete horizon: the time from which compaction may remove the batch's tombstones or
+ * transaction marker. Record timestamps are still relative to it.
+ */
 export const deleteHorizonBit = 0x40
 
 export interface BatchHeader {
   readonly baseOffset: Offset
-  /** The whole batch, header and prefix included. */
+  /** The size of the whole batch, including its header and prefix. */
   readonly bytes: number
   readonly leaderEpoch: LeaderEpoch
   readonly magic: number
@@ -37,20 +40,20 @@ export interface BatchHeader {
   readonly lastOffsetDelta: number
   readonly baseTimestamp: number
   readonly maxTimestamp: number
-  /** -1 for none. Ids come from our own blocks, far below 2^53; an id that no number holds exactly reads as NaN. */
+  /** -1 for none. tidelog allocates ids far below 2^53; an id outside the safe integer range reads as NaN. */
   readonly producerId: number
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly recordCount: number
 }
 
-/** A batch as it lies in memory, on disk and on the wire between nodes; all that is to be known of it is in its header. */
+/** A batch in the format that it has in memory, on disk and between nodes. Its header holds all of its metadata. */
 export interface StoredBatch {
   readonly header: BatchHeader
   readonly bytes: Rope
   /**
-   * Keeps the memory of `bytes` from being used for something else until what it returns is called, once. For whoever looks at
-   * them after the turn of the event loop in which he was given the batch. Absent where the garbage collector sees to that.
+   * Pins the memory of `bytes` until the returned function is called, once. A caller needs this to use the bytes after
+   * the event loop iteration in which it received the batch. Absent if the memory is garbage-collected.
    */
   readonly hold?: () => () => void
 }
@@ -79,7 +82,7 @@ export function readBatchHeaderOfRope(rope: Rope): BatchHeader | null {
   return rope.length < batchHeaderBytes ? null : readBatchHeader(startingWith(rope, batchHeaderBytes))
 }
 
-/** Gives a batch its place in the log: the two fields that its checksum leaves out. */
+/** Writes the base offset and leader epoch into a batch in place. The checksum does not cover these two fields. */
 export function stampBatch(batch: Rope, baseOffset: Offset, leaderEpoch: LeaderEpoch): void {
   const first = batch.chunks[0]
   if (first !== undefined && first.length >= 16) {
@@ -94,17 +97,17 @@ export function stampBatch(batch: Rope, baseOffset: Offset, leaderEpoch: LeaderE
   writeIntoRope(batch, 12, stamp.subarray(0, 4))
 }
 
-/** Puts the broker's time on a batch, for topics that keep the time of the append; returns the header as it is now. */
+/** Stamps a batch with the broker's time, for topics with LogAppendTime. Returns the updated header. */
 export function stampLogAppendTime(batch: Rope, header: BatchHeader, nowMs: number): BatchHeader {
   return stampTimes(batch, header, header.attributes | logAppendTimeBit, nowMs)
 }
 
-/** Says that its records keep their own times, and which is the highest; returns the header as it is now. */
+/** Sets a batch's timestamp type to CreateTime, and sets its maximum timestamp. Returns the updated header. */
 export function stampCreateTime(batch: Rope, header: BatchHeader, maxTimestamp: number): BatchHeader {
   return stampTimes(batch, header, header.attributes & ~logAppendTimeBit, maxTimestamp)
 }
 
-/** These fields are under the checksum. */
+/** The checksum covers these fields, so it is recomputed. */
 function stampTimes(batch: Rope, header: BatchHeader, attributes: number, maxTimestamp: number): BatchHeader {
   const stamp = Buffer.allocUnsafe(8)
   stamp.writeInt16BE(attributes, 0)
@@ -117,7 +120,7 @@ function stampTimes(batch: Rope, header: BatchHeader, attributes: number, maxTim
   return { ...header, attributes, maxTimestamp, crc }
 }
 
-/** The codec of a batch, or null for one that nobody knows. */
+/** The codec of a batch, or null if its codec number is unknown. */
 export function codecOfBatch(header: BatchHeader): Codec | null {
   return codecs[header.attributes & codecMask] ?? null
 }
@@ -127,11 +130,11 @@ export function batchCrcMatches(batch: Rope, header: BatchHeader): boolean {
   return crc32cOfRope(batch, batchCrcFrom, header.bytes) === header.crc
 }
 
-/** An int64 as a number; NaN outside the safe range, which no comparison accepts. */
+/** Reads an int64 as a number. Returns NaN outside the safe integer range, so that every comparison with it fails. */
 export function readInt64(buffer: Buffer, at: number): number {
   const high = buffer.readInt32BE(at)
   const low = buffer.readInt32BE(at + 4)
-  // Not computed where it need not be, as in `reader.ts`.
+  // Avoids arithmetic for 32-bit values, so that V8 does not box them as doubles (see `reader.ts`).
   if (high === low >> 31) return low
   const value = high * 0x1_0000_0000 + (low >>> 0)
   return Number.isSafeInteger(value) ? value : Number.NaN

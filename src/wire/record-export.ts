@@ -1,4 +1,4 @@
-/** What the files of an export begin with. `platform/compute/record-lines.ts` writes their lines. */
+/** The header of a record export file. `platform/compute/record-lines.ts` writes the lines that follow. */
 import type { ExportFormat } from '../io/record-scan.ts'
 
 /** Excel splits at the list separator of its locale, which is a semicolon wherever the decimal sign is a comma. */

@@ -1,20 +1,26 @@
 /**
- * The timestamps of records that are not compressed, found without making anything of the records: a few bytes at the start of
- * each are read, the rest is stepped over. On the way of every such batch, because what its header states cannot be relied on:
- * some clients count only the records whose timestamp was given, others state none.
+ * Finds the timestamps of uncompressed records without decoding them: it reads a few bytes at the start of each record
+ * and skips the rest. It runs for every uncompressed batch that is produced, because the header's maximum timestamp is
+ * unreliable. Some clients count only records with an explicit timestamp, and others leave it unset.
  */
 import type { Rope } from '../base/rope.ts'
 import type { RecordTimes, StatedRecords } from '../io/compute.ts'
 import { type BatchHeader, batchHeaderBytes, codecOfBatch, logAppendTimeBit, noTimestamp } from './record-batch.ts'
 
-/** Length, attributes, timestamp delta: 5 + 1 + 10 bytes. */
+/** The maximum size of a record's length, attributes and timestamp delta: 5 + 1 + 10 bytes. */
 const startBytesMax = 16
-/** Attributes, timestamp delta, offset delta, key length, value length, header count: a byte each. */
+/**
+ * The minimum record size after its length: one byte each for attributes, timestamp delta, offset delta, key length,
+ * value length and header count.
+ */
 const recordBytesMin = 6
-/** Where the start of a record spans chunks it is gathered here. */
+/** A buffer for the start of a record that spans chunks. */
 const scratch: Buffer = Buffer.alloc(startBytesMax)
 
-/** `bytes` are the records from `from` on; null where they are no sequence of so many records as are stated. */
+/**
+ * Returns the lowest and highest timestamp of the records, which start at `from` in `bytes`. Returns null if the bytes
+ * are not exactly the stated number of records.
+ */
 export function timesOfRecords(stated: StatedRecords, bytes: Rope, from: number): RecordTimes | null {
   const { chunks, length: end } = bytes
   const { baseTimestamp } = stated
@@ -37,7 +43,8 @@ export function timesOfRecords(stated: StatedRecords, bytes: Rope, from: number)
       source = scratch
       at = 0
     }
-    // One or two bytes nearly always, which are whole numbers of 32 bits; all else is left to `varlong`.
+    // Fast path for varints of one or two bytes, which nearly all are and which fit into 32-bit integers. `varlong`
+    // handles the rest.
     const first = source[at] as number
     const second = source[at + 1] as number
     let lengthBytes = 1
@@ -60,11 +67,14 @@ export function timesOfRecords(stated: StatedRecords, bytes: Rope, from: number)
     if (timestamp < min && timestamp !== noTimestamp) min = timestamp
     else if (Number.isNaN(timestamp)) return null
   }
-  // A length without an end has made it NaN, which no comparison above refused.
+  // An unterminated length varint makes `position` NaN, which the comparisons above let pass and this one rejects.
   return position === end ? { min, max } : null
 }
 
-/** Whether the header surely states the highest timestamp of the records; of compressed ones nobody can say it here. */
+/**
+ * Whether the header certainly has the records' highest timestamp. For compressed records with CreateTime that cannot
+ * be checked here, so the result is false.
+ */
 export function areTimesSettled(header: BatchHeader, batch: Rope): boolean {
   if (header.attributes & logAppendTimeBit) return true
   return codecOfBatch(header) === 'none' && timesOfRecords(header, batch, batchHeaderBytes)?.max === header.maxTimestamp
@@ -78,7 +88,7 @@ function varlongBytes(bytes: Buffer, at: number): number {
   return count
 }
 
-/** A zigzag varint of any length, exact up to 2^53; NaN where it has more than 10 bytes. */
+/** Reads a zigzag varint of any length, exact up to 2^53. Returns NaN if it has more than 10 bytes. */
 function varlong(bytes: Buffer, at: number): number {
   const first = bytes[at] as number
   let magnitude = (first & 0x7f) >> 1
@@ -91,7 +101,7 @@ function varlong(bytes: Buffer, at: number): number {
   return first & 1 ? -magnitude - 1 : magnitude
 }
 
-/** The next bytes where they may span chunks, with zeros behind the last. */
+/** Copies the next bytes across chunk boundaries into `scratch`, padded with zeros. */
 function gather(chunks: readonly Buffer[], index: number, at: number): void {
   scratch.fill(0)
   let filled = 0

@@ -1,6 +1,6 @@
 /**
- * Records that go to a client out of the file that they lie in. Nobody here has their bytes: an answer has their length, and says between
- * which of its chunks they belong.
+ * Records that are sent to a client directly from their segment file (sendfile). Their bytes are never in memory: a
+ * response holds only their length and their position among its chunks.
  */
 import type { Offset } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
@@ -11,9 +11,9 @@ interface Place {
   readonly file: LentFile
   readonly position: number
   readonly length: number
-  /** Behind the last record. */
+  /** The offset after the last record. */
   readonly end: Offset
-  /** To be called where the file does not give what it should have. */
+  /** Call this if the file does not deliver the expected bytes. */
   readonly failed: () => void
 }
 
@@ -31,8 +31,8 @@ export class RecordsInFile implements Rope {
   }
 }
 
-/** Bytes on their way out. `length` counts those in files, too. */
+/** Outgoing bytes. `length` includes the records that are sent from files. */
 export interface SentRope extends Rope {
-  /** In order; each comes right before the chunk at `before`. */
+  /** The records to send from files, in order. Each goes directly before the chunk with index `before`. */
   readonly inFiles?: readonly { readonly before: number; readonly records: RecordsInFile }[]
 }

@@ -1,12 +1,13 @@
 /**
- * The records inside a batch, once they are not compressed. Brokers rarely look at them: to find an offset by time, and where
- * a rule needs the keys. Walking makes no objects; `readRecords` does, for tools and tests.
+ * Parses the records inside an uncompressed or decompressed batch. The broker rarely needs them: for timestamp lookups,
+ * and for validations that need the keys. Walking the records allocates no objects; `readRecords` does, for tools and
+ * tests.
  *
  *     length varint | attributes int8 | timestamp delta varlong | offset delta varint
  *     key length varint (-1: null) | key | value length varint (-1: null) | value
  *     header count varint | (key length varint | key | value length varint (-1: null) | value)*
  *
- * Whatever does not fit together is a `ProtocolError`.
+ * Malformed records throw `ProtocolError`.
  */
 import type { Offset } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
@@ -32,7 +33,7 @@ export interface RecordHeader {
 
 const attributesBytes = 1
 
-/** Called for each record in order; returns whether to go on. */
+/** Called for each record in order. Returns whether to continue. */
 export type RecordVisitor = (offset: Offset, timestampMs: number) => boolean
 
 /**
@@ -53,12 +54,12 @@ export function walkRecords(header: BatchHeader, records: Rope, visit: RecordVis
   from.finish()
 }
 
-/** Called for each record in order, with its place in the batch. */
+/** Called for each record in order, with its index in the batch. */
 export type RecordCheck = (index: number, timestampMs: number, hasKey: boolean) => void
 
 /**
- * Walks whole records, every byte accounted for, where a broker has to vouch for what is in a batch of a producer. Their offsets
- * must follow each other without a gap.
+ * Validates every byte of every record, for cases in which the broker must verify the contents of a producer's batch.
+ * The offsets must be consecutive.
  */
 export function checkRecords(header: BatchHeader, records: Rope, check: RecordCheck): void {
   const from = new WireReader(records)
@@ -78,7 +79,7 @@ export function checkRecords(header: BatchHeader, records: Rope, check: RecordCh
   from.finish()
 }
 
-/** All records with their contents, every byte accounted for. Keys and values are views where they lie in one chunk. */
+/** Decodes and validates all records. A key or value is a view of the input if it is within one chunk. */
 export function readRecords(header: BatchHeader, records: Rope): KafkaRecord[] {
   const from = new WireReader(records)
   const all: KafkaRecord[] = []
@@ -87,7 +88,10 @@ export function readRecords(header: BatchHeader, records: Rope): KafkaRecord[] {
   return all
 }
 
-/** The next record. `headersMax` is for a reader whose own bound covers many records. */
+/**
+ * Decodes the next record. `headersMax` limits one record's headers, for a reader whose element limit spans many
+ * records.
+ */
 export function readRecord(from: WireReader, header: BatchHeader, headersMax = Number.POSITIVE_INFINITY): KafkaRecord {
   const end = readEnd(from)
   from.skip(attributesBytes)
@@ -100,7 +104,7 @@ export function readRecord(from: WireReader, header: BatchHeader, headersMax = N
   return { offset, timestampMs, key, value, headers }
 }
 
-/** The position at which the record ends. */
+/** Reads a record's length, and returns the position at which the record ends. */
 function readEnd(from: WireReader): number {
   const length = from.varint()
   if (length < 0 || length > from.remaining) throw new ProtocolError(`a record cannot be ${length} bytes long`)
@@ -124,14 +128,14 @@ function readNullable(from: WireReader): Buffer | null {
   return length === -1 ? null : from.bytes(length)
 }
 
-/** Of a key or a value; -1 for null. */
+/** Reads the length of a key or value, which is -1 for null. */
 function readLength(from: WireReader): number {
   const length = from.varint()
   if (length < -1 || length > from.remaining) throw new ProtocolError(`a key or value cannot be ${length} bytes long`)
   return length
 }
 
-/** Whether there was something but null. */
+/** Skips a key or value, and returns whether it was non-null. */
 function skipNullable(from: WireReader): boolean {
   const length = readLength(from)
   if (length > 0) from.skip(length)
@@ -161,5 +165,5 @@ function readHeaders(from: WireReader, countMax: number): RecordHeader[] {
   return headers
 }
 
-/** Two lengths. */
+/** The minimum size of a record header: its two length fields. */
 const headerBytesMin = 2

@@ -1,12 +1,13 @@
 /**
- * How the text protocol lies on a connection, in one of two ways that the first four bytes decide:
+ * The framing of the text protocol. A connection's first four bytes select one of two modes:
  *
- *     frames    u32 little-endian length, then that many bytes of UTF-8; replies likewise
- *     lines     what a person types into a terminal: one command per LF, one reply per line; a newline inside either is
- *               written \n, a backslash \\
+ * - `frames`: a u32 little-endian length, then that many bytes of UTF-8. Replies have the same format.
+ * - `lines`: for typing into a terminal. Each command and each reply is one line, ended by LF. A newline within either
+ *   is written \n, and a backslash \\.
  *
- * A reader takes chunks as the socket gave them and hands out commands. What is no command is handed out as a fault, to be
- * answered in its turn; the bytes of one too long are dropped as they come, so that what follows is understood again.
+ * A reader takes the socket's chunks and returns commands. Invalid input is returned as a fault, so that its error
+ * reply is sent in order. The bytes of an oversized command are dropped as they arrive, so that the commands after it
+ * can still be parsed.
  */
 import { Buffer, isUtf8 } from 'node:buffer'
 import { invariant } from '../base/invariant.ts'
@@ -16,12 +17,12 @@ export type TextMode = 'frames' | 'lines'
 
 export interface TextFrame {
   readonly mode: TextMode
-  /** What it takes in memory. */
+  /** The size of the command in memory, in bytes. */
   readonly length: number
   readonly content: TextContent
 }
 
-/** A command, or the reply that says why it is none. */
+/** A command, or the error reply for invalid input. */
 export type TextContent = { readonly text: string } | { readonly fault: string }
 
 export const textFaults = {
@@ -31,13 +32,19 @@ export const textFaults = {
   utf16: 'ERR this is UTF-16; commands are UTF-8',
 } as const
 
-/** The most that `text.max.frame.bytes` can be. Four bytes of a word, read as a length, are more than that. */
+/**
+ * The maximum value of `text.max.frame.bytes`. Any four letters, read as a length, exceed it, which tells lines from
+ * frames.
+ */
 export const textFrameBytesLimit = 128 * 1024 * 1024
 
-/** So much of what is too long is dropped before the connection is given up. */
+/** How many bytes of an oversized command are dropped before the connection is closed. */
 const drainBytesMax = 16 * 1024 * 1024
 
-/** Programs send a frame at once; who typed its length by hand is told what is missing while he still looks. */
+/**
+ * The timeout for an incomplete frame. Programs send a frame at once; a person who typed a wrong length gets the error
+ * while still watching.
+ */
 const frameStallMsMax = 5_000
 
 const lengthBytes = 4
@@ -47,24 +54,30 @@ const backslash = 0x5c
 const bufferBytesMin = 1024
 const noBytes = Buffer.alloc(0)
 const mark = Buffer.from([0xef, 0xbb, 0xbf])
-/** The first letter, or two, with or without a byte-order mark. */
+/** Matches the start of a command in UTF-16: a byte order mark and one capital letter, or two capital letters. */
 const utf16Word = /^(?:\xff\xfe[A-Z]\0|\xfe\xff\0[A-Z]|[A-Z]\0[A-Z]\0|\0[A-Z]\0[A-Z])$/
 
 /**
- * Usage: `push` a chunk, then take frames with `next` until it returns null. A `ProtocolError` is final: what follows is not
- * worth being made sense of.
+ * Splits a byte stream into commands. `push` a chunk, then call `next` until it returns null. A `ProtocolError` is
+ * fatal: the rest of the stream is not parsed.
  */
 export class TextReader {
   readonly #bytesMax: number
   #mode: TextMode | null = null
-  /** What arrived; used up to `#at`, filled up to `#end`. Ours to write into when `#isOwn`. */
+  /**
+   * The received bytes, consumed up to `#at` and filled up to `#end`. The reader may write to the buffer only if
+   * `#isOwn`.
+   */
   #bytes: Buffer = noBytes
   #at = 0
   #end = 0
   #isOwn = false
-  /** In lines: no LF before this. */
+  /** In line mode, the position up to which the buffer is known to have no LF. */
   #searched = 0
-  /** Of a frame that is too long, how much is still to be dropped. Of a line, how much was. */
+  /**
+   * Set while an oversized command is being dropped. `left` is how much of a frame remains, and `dropped` how much was
+   * discarded so far.
+   */
   #drain: { left: number; dropped: number } | null = null
   #isFirst = true
   #hasEnded = false
@@ -86,13 +99,13 @@ export class TextReader {
     return Math.max(lengthBytes + this.#length() - held, 0)
   }
 
-  /** Lines are typed by people, who may stop to think. */
+  /** How long the peer may stall within a command. Lines have no limit, because people type them and may pause. */
   get stallMsMax(): number {
     const isFrame = this.#drain === null && this.pendingBytes > 0 && this.#modeOfRest() === 'frames'
     return isFrame ? frameStallMsMax : Number.POSITIVE_INFINITY
   }
 
-  /** Nothing more comes: what is left is handed out as a fault that says what is missing. */
+  /** Marks the end of the stream. An incomplete command is then returned as a fault that says what is missing. */
   end(): void {
     this.#hasEnded = true
   }
@@ -111,7 +124,7 @@ export class TextReader {
     }
   }
 
-  /** The next command or fault; null until more is pushed. */
+  /** Returns the next command or fault, or null if more bytes must be pushed first. */
   next(): TextFrame | null {
     if (this.#drain !== null && !this.#dropOn()) return null
     if (this.#mode === null) {
@@ -125,7 +138,10 @@ export class TextReader {
     return frame ?? this.#cutOff() ?? this.#keep()
   }
 
-  /** Null where nothing is missing but what nobody misses: the newline that `echo` adds to a frame. */
+  /**
+   * Returns a fault for an incomplete command at the end of the stream. Returns null if only whitespace is left, such
+   * as the newline that `echo` adds to a frame.
+   */
   #cutOff(): TextFrame | null {
     if (!this.#hasEnded || this.pendingBytes === 0 || this.#drain !== null) return null
     const mode = this.#modeOfRest()
@@ -139,7 +155,10 @@ export class TextReader {
     return this.#mode ?? (isCapital(this.#bytes[this.#at]) ? 'lines' : 'frames')
   }
 
-  /** Editors put one before the text of a file. Read as a length it would be more than any. */
+  /**
+   * Skips a UTF-8 byte order mark, which editors put at the start of a file. Read as a length, it would exceed any
+   * frame limit.
+   */
   #skipMark(): void {
     const isMarked = this.pendingBytes >= lengthBytes && this.#bytes.subarray(this.#at, this.#at + 3).equals(mark)
     if (isMarked) this.#at += mark.length
@@ -149,7 +168,7 @@ export class TextReader {
     return this.#length() > this.#bytesMax && utf16Word.test(this.#bytes.toString('latin1', this.#at, this.#at + 4))
   }
 
-  /** Nothing that follows can be understood. */
+  /** Reports UTF-16 input and drops the rest of the stream, which cannot be parsed. */
   #refuseUtf16(): TextFrame {
     this.#mode = 'frames'
     this.#drain = { left: Number.POSITIVE_INFINITY, dropped: 0 }
@@ -200,7 +219,7 @@ export class TextReader {
     return frame
   }
 
-  /** Whether all of what is too long is gone. */
+  /** Continues to drop an oversized command. Returns whether all of it has been dropped. */
   #dropOn(): boolean {
     const drain = this.#drain
     if (drain === null) return true
@@ -230,7 +249,7 @@ export class TextReader {
     if (at >= 0) this.#drain = null
   }
 
-  /** The beginning of a frame must not keep the whole chunk alive that its predecessors came in. */
+  /** Copies a small incomplete command, so that it does not keep alive the whole chunk in which it arrived. */
   #keep(): null {
     const held = this.pendingBytes
     if (held === 0) {
@@ -246,7 +265,10 @@ export class TextReader {
     return null
   }
 
-  /** Room for `count` more bytes in a buffer of our own, which grows with what has arrived, not with what was announced. */
+  /**
+   * Ensures space for `count` more bytes in a buffer that the reader owns. The buffer grows with the bytes received,
+   * not with the declared length.
+   */
   #makeRoom(count: number): void {
     const held = this.pendingBytes
     if (this.#isOwn && this.#end + count <= this.#bytes.length) return
@@ -269,13 +291,16 @@ function cutOffText(mode: TextMode, rest: Buffer): string {
   return `ERR frame announces ${rest.readUInt32LE(0)} bytes, ${rest.length - lengthBytes} received`
 }
 
-/** Browsers send such a line wherever a page makes them, and what follows it could be commands. No topic has such a name. */
+/**
+ * Whether the line is an HTTP request line. A web page can make a browser send one to any port, followed by a body that
+ * would run as commands. No valid topic name matches the target.
+ */
 function isHttp(line: string): boolean {
   const [, target = '', version = '', more] = line.split(' ', 4)
   return more === undefined && /^HTTP\/[0-9.]{1,4}$/.test(version) && /[/*:]/.test(target)
 }
 
-/** The same of a line whose end is not looked at. */
+/** Like `isHttp`, for an oversized line of which only the start is inspected. */
 function isPathNext(line: Buffer): boolean {
   return /^[A-Z]+ [/*]/.test(line.toString('latin1', 0, 32))
 }
@@ -291,7 +316,7 @@ function faulty(mode: TextMode, fault: keyof typeof textFaults): TextFrame {
   return { mode, length: 0, content: { fault: textFaults[fault] } }
 }
 
-/** A reply as it goes on the wire, in one buffer. */
+/** Encodes a reply for the wire, in one buffer. */
 export function encodeTextReply(mode: TextMode, text: string): Buffer {
   if (mode === 'lines') return Buffer.from(`${escapeText(text)}\n`)
   const length = Buffer.byteLength(text)
@@ -301,12 +326,12 @@ export function encodeTextReply(mode: TextMode, text: string): Buffer {
   return bytes
 }
 
-/** One line of a text of any. */
+/** Escapes newlines and backslashes, so that any text fits on one line. */
 export function escapeText(text: string): string {
   return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')
 }
 
-/** A backslash before anything else than `n` or another one is no more than a backslash. */
+/** Reverses `escapeText`. A backslash that is not followed by `n` or another backslash is kept as it is. */
 function unescaped(line: Buffer): Buffer {
   let from = line.indexOf(backslash)
   if (from < 0) return line

@@ -1,4 +1,4 @@
-/** Which timestamps a topic takes, and what a person is told of one that it does not. */
+/** Checks a record's timestamp against its topic's limits, and builds the error message for a rejected one. */
 
 export interface TimestampRules {
   readonly nowMs: number
@@ -7,12 +7,15 @@ export interface TimestampRules {
   readonly timestampAfterMaxMs: number
 }
 
-/** NaN is in no range. */
+/** Whether the timestamp is within the topic's limits. NaN never is. */
 export function isTimely(timestampMs: number, { nowMs, ...rules }: TimestampRules): boolean {
   return timestampMs >= nowMs - rules.timestampBeforeMaxMs && timestampMs <= nowMs + rules.timestampAfterMaxMs
 }
 
-/** The times of both clocks, since one of them is wrong more often than the record. */
+/**
+ * Builds the error message. It shows both the record's time and the broker's, because the cause is more often a wrong
+ * clock than a wrong record.
+ */
 export function whyUntimely(timestampMs: number, { nowMs, ...rules }: TimestampRules): string {
   const isLate = !(timestampMs <= nowMs)
   const [config, allowedMs] = isLate
@@ -27,7 +30,10 @@ export function whyUntimely(timestampMs: number, { nowMs, ...rules }: TimestampR
   return `${times}. ${config} allows ${isLate ? 'it to be ahead by' : 'an age of'} ${durationOf(allowedMs)}.${hint}`
 }
 
-/** Microseconds are a thousand times as many. */
+/**
+ * A timestamp this many times the current time is probably not in milliseconds. Microseconds would be 1,000 times as
+ * large.
+ */
 const notMsFactor = 100
 const dateMsMax = 8.64e15
 

@@ -1,11 +1,11 @@
 /**
- * What a broker checks of the record batch in a produce request before it may have offsets. The checksum is compared before
- * any field that it covers is believed: bytes that a network damaged are to be sent again (CORRUPT_MESSAGE), not refused for
- * good.
+ * Validates the record batch of a produce request before it is assigned offsets. The checksum is verified before any
+ * field that it covers is trusted, so that a batch damaged in transit gets the retriable CORRUPT_MESSAGE instead of a
+ * permanent error.
  *
- * Records that are not compressed are stepped through for their timestamps; the header then states the highest of them,
- * whatever the producer had stated. Of compressed ones only the first bytes are looked at: that they decode, their count and
- * their timestamps are not seen here. Where it matters somebody looks into them (`engine/partition/record-validation.ts`).
+ * Uncompressed records are scanned for their timestamps, and the header's maximum timestamp is corrected to match. Of
+ * compressed records only the first bytes are checked, so their decoding, count and timestamps are not validated here.
+ * `engine/partition/record-validation.ts` decompresses them where that matters.
  */
 import { peekRope, type Rope } from '../base/rope.ts'
 import { codecStartBytes, whyUnreadable } from './codec-start.ts'
@@ -26,9 +26,9 @@ import { timesOfRecords } from './record-times.ts'
 import { isTimely, type TimestampRules, whyUntimely } from './timestamp-rules.ts'
 
 export interface BatchRules extends TimestampRules {
-  /** Version of the produce request; zstd came with 7. */
+  /** The version of the produce request. zstd requires version 7. */
   readonly produceVersion: number
-  /** `max.message.bytes`: bound for the batch as it is, compressed or not. */
+  /** `max.message.bytes`: the limit on the batch's size as sent, compressed or not. */
   readonly maxMessageBytes: number
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
 }
@@ -46,7 +46,10 @@ export interface RefusedBatch {
 
 const zstdSinceProduce = 7
 const magicAt = 16
-/** length, attributes, timestamp delta, offset delta, key length, value length, header count: a byte each. */
+/**
+ * The minimum record size: one byte each for length, attributes, timestamp delta, offset delta, key length, value
+ * length and header count.
+ */
 const recordBytesMin = 7
 
 /** Checks the `records` field of one partition of a produce request; its header is corrected in place. */
@@ -75,7 +78,10 @@ function refuse(error: RefusedBatch['error'], message: string): RefusedBatch {
   return { error, message }
 }
 
-/** Before anything else, because older formats have other fields in these places. A stump is left to the length check. */
+/**
+ * Checked first, because older message formats have other fields at the header's positions. A batch too short to have a
+ * magic byte is left to the length check.
+ */
 function hasMagic2(records: Rope): boolean {
   if (records.length <= magicAt) return true
   let start = 0
@@ -123,7 +129,10 @@ function refuseCount(header: BatchHeader): Verdict {
   return null
 }
 
-/** Above what any codec makes of equal records; keeps a lying count from using up a partition's offsets. */
+/**
+ * The maximum number of records per compressed byte, which is above what any codec achieves on identical records. It
+ * keeps a false record count from using up a partition's offsets.
+ */
 const compressionMax = 1 << 16
 
 function refuseAttributes(header: BatchHeader): Verdict {
@@ -137,7 +146,7 @@ function refuseProducer(header: BatchHeader): Verdict {
     const transactional = (header.attributes & transactionalBit) !== 0
     return transactional ? refuse('INVALID_RECORD', 'a transactional batch has no producer id') : null
   }
-  // Written so that NaN, an id beyond any that a broker gives out, fails.
+  // The comparison is negated so that NaN fails too. NaN stands for an id larger than any that a broker assigns.
   if (!(producerId >= 0)) return refuse('INVALID_RECORD', 'a producer id is out of range')
   if (producerEpoch < 0) return refuse('INVALID_RECORD', 'a batch with a producer id has no producer epoch')
   if (baseSequence < 0) return refuse('INVALID_RECORD', 'a batch with a producer id has no sequence number')
@@ -152,7 +161,7 @@ function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): Val
   const taken: ValidBatch = { error: 'NONE', header, bytes: records }
   if (rules.timestampType === 'LogAppendTime' || times === undefined) return taken
   for (const timestamp of [times.max, times.min]) {
-    // No record has one of its own, or none after 1969.
+    // These values mean that no record has a timestamp, or that none is after 1969.
     if (timestamp === noTimestamp || timestamp === Number.POSITIVE_INFINITY) continue
     if (!isTimely(timestamp, rules)) return refuse('INVALID_TIMESTAMP', whyUntimely(timestamp, rules))
   }
@@ -160,8 +169,8 @@ function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): Val
 }
 
 /**
- * A batch that says its time is that of an append: tools send it that copy batches as they are stored. Where records keep their
- * own times it is taken for that time, and says so no more; where the broker's are kept it is refused, as Kafka does.
+ * Handles a produced batch that is already marked LogAppendTime, as sent by tools that copy stored batches. A
+ * CreateTime topic accepts it with that time and clears the mark. A LogAppendTime topic rejects it, as Kafka does.
  */
 function settleAppendTime(records: Rope, header: BatchHeader, rules: BatchRules): ValidBatch | RefusedBatch {
   const { maxTimestamp } = header

@@ -1,6 +1,6 @@
 /**
- * Writes Kafka's primitive types into a rope. Small fields gather in one growing buffer; record batches are appended by
- * reference, so that a response is a few small chunks around the log's own.
+ * Writes Kafka's primitive types into a rope. Small fields accumulate in one growing buffer. Record batches are
+ * appended by reference, so that a response is a few small chunks around the log's own buffers.
  */
 import type { TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -17,7 +17,7 @@ export class WireWriter {
   /** Bytes in `#chunks` and in files. */
   #chunked = 0
   #buffer: Buffer
-  /** What lies in `[#from, #at)` of the buffer is not yet a chunk. */
+  /** The range `[#from, #at)` of the buffer has been written but is not yet in `#chunks`. */
   #from = 0
   #at = 0
 
@@ -30,7 +30,7 @@ export class WireWriter {
     return this.#chunked + this.#at - this.#from
   }
 
-  /** What was written. The writer must not be used afterwards. */
+  /** Returns everything that was written. The writer must not be used afterwards. */
   finish(): SentRope {
     this.#cut()
     if (this.#inFiles.length === 0) return ropeFrom(this.#chunks)
@@ -114,11 +114,12 @@ export class WireWriter {
   varlong(value: number): void {
     invariant(Number.isSafeInteger(value), 'a varlong is written from a whole number below 2^53')
     if ((value | 0) === value) {
-      // The same bytes, without division.
+      // Fast path for 32-bit values: it gives the same bytes without division.
       this.uvarint(((value << 1) ^ (value >> 31)) >>> 0)
       return
     }
-    // The lowest seven bits first, as twice the value may be beyond what a number holds exactly.
+    // Writes the first byte separately, because the zigzag value (twice the magnitude) may exceed the safe integer
+    // range.
     const magnitude = value < 0 ? -(value + 1) : value
     let rest = Math.floor(magnitude / 64)
     const first = ((magnitude % 64) << 1) | (value < 0 ? 1 : 0)
@@ -140,7 +141,8 @@ export class WireWriter {
       return
     }
     const length = value === null ? -1 : Buffer.byteLength(value)
-    // An error of the peer's, not ours: a text this long holds something that the peer sent.
+    // Throws `ProtocolError` rather than an invariant violation, because a string this long must contain text that the
+    // peer sent.
     if (length > stringBytesMax) throw new ProtocolError(`a string of ${length} bytes cannot be written`)
     if (compact) this.uvarint(length + 1)
     else this.int16(length)
@@ -149,13 +151,13 @@ export class WireWriter {
     this.#buffer.write(value, at, length, length === value.length ? 'latin1' : 'utf8')
   }
 
-  /** The length or count of something nullable: -1 for null. */
+  /** Writes the length or element count of a nullable value, which is -1 for null. */
   length32(length: number, compact: boolean): void {
     if (compact) this.uvarint(length + 1)
     else this.int32(length)
   }
 
-  /** Copies bytes in. */
+  /** Appends a copy of the bytes. */
   bytes(bytes: Uint8Array): void {
     const at = this.#reserve(bytes.length)
     this.#buffer.set(bytes, at)
@@ -170,7 +172,10 @@ export class WireWriter {
     this.#chunked += rope.length
   }
 
-  /** Writes what `write` writes behind its size as an unsigned varint. Nothing may be appended by reference inside. */
+  /**
+   * Calls `write`, and prefixes its output with the size as an unsigned varint. `write` must not append anything by
+   * reference.
+   */
   sized(write: () => void): void {
     const mark = this.#at - this.#from
     const chunks = this.#chunks.length
@@ -180,7 +185,7 @@ export class WireWriter {
     const size = this.#at - this.#from - mark - 1
     const widths = size > 0x7f ? uvarintBytes(size) - 1 : 0
     if (widths > 0) {
-      // Rare: a tagged field of 128 bytes or more moves up to make room for the rest of its size.
+      // Rare case: a tagged field of 128 bytes or more is shifted to make space for its longer size prefix.
       this.#reserve(widths)
       const body = this.#from + mark + 1
       this.#buffer.copyWithin(body + widths, body, body + size)
@@ -191,7 +196,7 @@ export class WireWriter {
     this.#at = end
   }
 
-  /** Overwrites four bytes at the very start, such as a length that is known only now. */
+  /** Overwrites the first four bytes, for example with a length that is known only now. */
   patchStart(value: number): void {
     const first = this.#chunks[0]
     if (first !== undefined) first.writeInt32BE(value, 0)
@@ -203,7 +208,9 @@ export class WireWriter {
     this.#buffer[this.#at++] = value
   }
 
-  /** The low 16 bits. By hand, as Buffer's own methods check their arguments once more. */
+  /**
+   * Writes the low 16 bits. It stores the bytes directly, because Buffer's methods would validate the arguments again.
+   */
   #uint16(value: number): void {
     const at = this.#reserve(2)
     const buffer = this.#buffer
@@ -211,7 +218,7 @@ export class WireWriter {
     buffer[at + 1] = value
   }
 
-  /** The low 32 bits. */
+  /** Writes the low 32 bits. */
   #uint32(value: number): void {
     const at = this.#reserve(4)
     const buffer = this.#buffer
@@ -250,14 +257,14 @@ export class WireWriter {
   }
 }
 
-/** Such a string is copied sooner than Node is asked to. */
+/** A short ASCII string is faster to copy in a loop than through a call into Node. */
 function isShortAscii(text: string): boolean {
   if (text.length > 64) return false
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0x80) return false
   return true
 }
 
-/** -1 for what is not a hex digit. */
+/** The value of a hex digit's character code, or -1 for any other character. */
 function hexValue(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30
   const lower = code | 0x20

@@ -1,6 +1,6 @@
 /**
- * Who may do what, by the rules in the metadata. They hold as soon as there is a user, or where an authorizer is configured; until
- * then everybody may do everything.
+ * Authorizes requests against the ACLs in the metadata. ACLs are enforced as soon as a user exists or an authorizer is
+ * configured. Until then every request is allowed.
  */
 
 import type { AccessSettings } from '../../config/access-settings.ts'
@@ -10,16 +10,16 @@ import type { AclIndex, Question } from '../../security/acl-index.ts'
 import { type Identity, userOf } from '../../security/principal.ts'
 import type { Access, AccessRule, Resource } from './api-permissions.ts'
 
-/** Kafka's number for each of our names. */
+/** Kafka's resource type code for each `Resource`. */
 const typeNumbers: Readonly<Record<Resource, number>> = {
   topic: resourceTypes.TOPIC,
   group: resourceTypes.GROUP,
   cluster: resourceTypes.CLUSTER,
   transactionalId: resourceTypes.TRANSACTIONAL_ID,
 }
-/** Answers kept for one connection; past that they are found out again. */
+/** Maximum number of cached decisions per connection. At the limit the cache is cleared. */
 const rememberedMax = 10_000
-/** No rule can name it, so those that hold for it hold for every name. */
+/** A resource name that no ACL can contain, so an ACL that matches it matches every name. */
 const nobodysName = '\0'
 
 export interface Decision {
@@ -36,7 +36,7 @@ export class AclAccess {
     this.#settings = settings
   }
 
-  /** Whether rules hold at all. */
+  /** Whether ACLs are enforced. */
   get isOn(): boolean {
     return this.#settings.hasAuthorizer || this.#store.state.users.size > 0
   }
@@ -47,7 +47,10 @@ export class AclAccess {
     return user !== null && this.#store.state.users.get(user)?.isSuper === true
   }
 
-  /** For the requests of one client, such as those of a connection. It remembers its answers until something changes. */
+  /**
+   * Returns the authorizer for one client, such as a connection. It caches its decisions until the security state or
+   * the principal changes.
+   */
   from(host: string, alias?: string): Access {
     const remembered = new Map<number, Map<string, boolean>>()
     let count = 0
@@ -104,7 +107,7 @@ export class AclAccess {
     return this.explain({ ...who, operation, resourceType: typeNumbers[rule.resource], resourceName }).isAllowed
   }
 
-  /** Every check is decided here. `acls` are others than the cluster's for a preview. */
+  /** Decides every authorization check. A preview passes its own `acls` instead of the cluster's. */
   explain(question: Question, acls: AclIndex = this.#store.state.acls): Decision {
     const { principal, alias } = question
     if (!this.isOn) return { isAllowed: true, by: 'not-enforced' }

@@ -1,4 +1,7 @@
-/** What each API asks before it does something: a test fails for one without a rule. Who gets which answer: `acl-authorizer.ts`. */
+/**
+ * The permission that each API requires. A test fails for an API without an entry. `acl-authorizer.ts` decides whether
+ * a principal has the permission.
+ */
 import { clusterResource, operations } from '../../security/acl.ts'
 import type { ApiName } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -14,12 +17,12 @@ export { clusterResource }
 export interface AccessRule {
   readonly resource: Resource
   readonly operation: Operation
-  /** What somebody is told who may not. */
+  /** The error returned to a client that lacks the permission. */
   readonly refusal: Exclude<KafkaErrorName, 'NONE'>
 }
 
 export interface OpenRule {
-  /** Why nothing is asked. */
+  /** The reason why the API requires no permission. */
   readonly open: string
 }
 
@@ -117,7 +120,7 @@ export const accessRules = {
   shareAcknowledge: groupRule('READ'),
 } as const satisfies Record<ApiName, AccessRule | OpenRule>
 
-/** What some APIs ask besides their own rule. */
+/** Topic permissions that some APIs require in addition to their entry in `accessRules`. */
 export const topicRules = {
   /** OffsetCommit, OffsetDelete, ShareFetch and ShareAcknowledge. */
   read: topicRule('READ'),
@@ -128,9 +131,12 @@ export const topicRules = {
 } as const
 
 export interface Access {
-  /** Whether the principal may do what the rule asks on the resource of that name. */
+  /** Whether the principal may perform the operation of `rule` on the named resource. */
   check(principal: string, rule: AccessRule, resourceName: string): boolean
-  /** Whether there can be any resource with which he may. Left out where nothing is refused. */
+  /**
+   * Whether the principal may perform the operation on at least one resource of that type. Omitted by implementations
+   * that allow everything.
+   */
   checkAny?(principal: string, rule: AccessRule): boolean
 }
 
@@ -143,13 +149,16 @@ const supportedOperations: Record<Resource, readonly Operation[]> = {
   cluster: ['CREATE', 'ALTER', 'DESCRIBE', 'CLUSTER_ACTION', 'DESCRIBE_CONFIGS', 'ALTER_CONFIGS', 'IDEMPOTENT_WRITE'],
 }
 
-/** Those on the cluster: none for who may not describe it, as by Apache Kafka. */
+/**
+ * Returns the authorized operations on the cluster. As in Apache Kafka, there are none for a principal that may not
+ * describe the cluster.
+ */
 export function clusterOperations(access: Access, principal: string): number {
   const mayDescribe = access.check(principal, accessRules.describeLogDirs, clusterResource)
   return mayDescribe ? authorizedOperations(access, principal, 'cluster', clusterResource) : 0
 }
 
-/** The operations that the principal may do on a resource, as the set of bits that Kafka sends. */
+/** Returns the operations that the principal may perform on a resource, as Kafka's authorized-operations bit field. */
 export function authorizedOperations(
   access: Access,
   principal: string,

@@ -1,6 +1,6 @@
 /**
- * Quotas of clients. Whoever used more than his share is answered all the same, told for how long he is to be quiet, and not read from for
- * that long. Each node counts by itself, as with Apache Kafka.
+ * Client quotas. A client that exceeds its quota still gets its response, with a throttle time, and the broker stops
+ * reading from its connection for that long. As in Apache Kafka, each node counts usage separately.
  */
 
 import type { QuotaSettings } from '../../config/access-settings.ts'
@@ -23,7 +23,7 @@ interface Asker {
   readonly connection?: Identity
 }
 
-/** From which version on clients know THROTTLING_QUOTA_EXCEEDED, of the APIs that change how many partitions there are. */
+/** For each API that changes partition counts, the first version whose clients understand THROTTLING_QUOTA_EXCEEDED. */
 const refusableFrom: ReadonlyMap<Api, number> = new Map<Api, number>([
   [apis.createTopics, 6],
   [apis.deleteTopics, 5],
@@ -32,7 +32,7 @@ const refusableFrom: ReadonlyMap<Api, number> = new Map<Api, number>([
 
 interface Usage {
   readonly api: Api
-  /** For how long it kept the event loop busy. */
+  /** How long the request kept the event loop busy. */
   readonly busyMs: number
   readonly requestBytes: number
   readonly answerBytes: number
@@ -43,9 +43,12 @@ interface Limit {
   readonly meter: Meter
 }
 
-/** Clients whose limits, and limits whose use, are remembered; past that those that are idle are forgotten. */
+/**
+ * Size limit of both the quota lookup cache and the usage meters. At the limit the cache is cleared and idle meters are
+ * dropped.
+ */
 const rememberedMax = 10_000
-/** A client that is told to be quiet for longer would take the connection for dead. */
+/** Maximum throttle time. A client that is throttled for longer would consider the connection dead. */
 const quietMsMax = 30_000
 
 export class ClientQuotas {
@@ -54,7 +57,10 @@ export class ClientQuotas {
   readonly #settings: QuotaSettings
   readonly #meters = new Map<string, Meter>()
   readonly #limits = new Map<string, Limit | null>()
-  /** Requests whose client is to wait for what they changed, or were not let change. */
+  /**
+   * Requests whose client must be throttled under `controller_mutation_rate`, whether their changes were accepted or
+   * refused.
+   */
   readonly #changedTooMuch = new WeakSet<Asker>()
   #versionThen = -1
   #stateThen: unknown = null
@@ -65,12 +71,12 @@ export class ClientQuotas {
     this.#settings = settings
   }
 
-  /** Whether there is any quota: without one nothing is counted. */
+  /** Whether any quota exists. Without one, usage is not counted. */
   get isOn(): boolean {
     return this.#store.state.quotas.size > 0
   }
 
-  /** Notes what a client used: bytes, or ms of the event loop. For how long it is to be quiet now, in ms. */
+  /** Records a client's usage, in bytes or in ms of event loop time. Returns its throttle time in ms. */
   charge(quota: QuotaKey, client: Client, amount: number): number {
     if (amount === 0) return 0
     const limit = this.#limitOf(quota, client)
@@ -78,15 +84,15 @@ export class ClientQuotas {
     return this.owedMs(quota, client)
   }
 
-  /** For how long a client is to be quiet by what it has used so far, at whatever door. */
+  /** Returns the client's throttle time in ms for its usage so far, over all protocols. */
   owedMs(quota: QuotaKey, client: Client): number {
     const limit = this.#limitOf(quota, client)
     return limit === null ? 0 : Math.min(limit.meter.excessMs(limit.perSecond, this.#clock.monotonicMs()), quietMsMax)
   }
 
   /**
-   * Whether a request may make or delete so many partitions (`controller_mutation_rate`). One who has none left is refused where he knows
-   * the error, and else only kept quiet afterwards.
+   * Whether a request may create or delete this many partitions (`controller_mutation_rate`). A client over its quota
+   * is refused if its API version supports the error. An older client is only throttled afterwards.
    */
   mayChange(asker: Asker, api: Api, partitions: number): boolean {
     const limit = this.isOn ? this.#limitOf('controller_mutation_rate', clientOf(asker)) : null
@@ -101,8 +107,8 @@ export class ClientQuotas {
   }
 
   /**
-   * For how long a new connection from an address is left alone, to be closed then (`connection_creation_rate`); 0: it may come in. Those that
-   * are turned away do not count.
+   * Returns how long to leave a new connection from `address` unserved before closing it (`connection_creation_rate`),
+   * or 0 to accept it. Rejected connections do not count towards the quota.
    */
   holdMs(address: string): number {
     const limit = this.isOn ? this.#limitOf(quotaKeyOfAddresses, { principal: '', clientId: address }) : null
@@ -114,7 +120,7 @@ export class ClientQuotas {
     return Math.min(excessMs, this.#settings.rates.sampleMs)
   }
 
-  /** As `charge`, for all that a request has used. */
+  /** Like `charge`, for all quotas that apply to a request. */
   chargeRequest(asker: Asker, { api, busyMs, requestBytes, answerBytes }: Usage): number {
     const client = clientOf(asker)
     const busy = this.charge('request_percentage', client, busyMs)
@@ -150,7 +156,7 @@ export class ClientQuotas {
     for (const { entity, counts } of candidates) {
       const value = this.#store.state.quotas.get(textOfEntity(entity))?.limits.get(quota)
       if (value === undefined) continue
-      // Percent of the event loop, which is counted in ms.
+      // The quota is a percentage of event loop time; convert it to ms per second.
       const perSecond = quota === 'request_percentage' ? value * 10 : value
       return { perSecond, meter: this.#meterOf(quota, textOfEntity(counts)) }
     }
@@ -188,7 +194,7 @@ function addressesOf(address: string): Candidate[] {
   return [counts, new Map([['ip', null]]) as QuotaEntity].map(entity => ({ entity, counts }))
 }
 
-/** At each step of Kafka's order, the principal comes before its alias. */
+/** At each level of Kafka's quota precedence, the principal comes before its alias. */
 function candidatesOfNames({ principal, alias, clientId }: Client): Candidate[] {
   const of = (name: string) => candidatesOf(userOf(name) ?? name, clientId)
   if (alias === undefined) return of(principal)
@@ -196,7 +202,10 @@ function candidatesOfNames({ principal, alias, clientId }: Client): Candidate[] 
   return of(principal).flatMap((candidate, step) => [candidate, ofAlias[step] as Candidate])
 }
 
-/** Whose quota holds, the nearest first, and who shares it: those of the same name, not all who have the default. */
+/**
+ * Returns the quota entities to try, most specific first. `counts` is the entity that usage is charged to: clients with
+ * the same name share a quota, but different names under a default quota do not.
+ */
 function candidatesOf(user: string, clientId: string): Candidate[] {
   const ofUser: QuotaEntity = new Map([['user', user]])
   const ofClient: QuotaEntity = new Map([['client-id', clientId]])

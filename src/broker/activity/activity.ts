@@ -1,4 +1,4 @@
-/** What the nodes of a cluster have measured and observed, from any of them. Callers apply the ACLs. */
+/** Collects the measurements and observations of all nodes of the cluster, from any node. Callers apply the ACLs. */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { queues } from '../../cluster/commands.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
@@ -24,12 +24,12 @@ export interface ActivityParts {
   readonly onFault: (error: unknown) => void
 }
 
-/** Rates are of the last 10 to 20 seconds, and null if a node that is up has not reported its own. */
+/** Rates cover the last 10 to 20 seconds. They are null if a live node has not reported its rates. */
 export interface TopicActivity {
   readonly recordsInPerSecond: number | null
   readonly bytesInPerSecond: number | null
   readonly bytesOutPerSecond: number | null
-  /** Null where no record is known. After a restart, the newest record's timestamp. */
+  /** Time of the last write, or null if no record is known. After a restart it is the newest record's timestamp. */
   readonly lastWriteMs: number | null
 }
 
@@ -59,7 +59,7 @@ export class Activity {
     this.#parts = parts
   }
 
-  /** Until then, and in a broker that never calls this, nothing is known. */
+  /** Starts recording. No activity data exists before this call, or in a broker that never makes it. */
   start(engine: Engine, facts: ProcessFacts): void {
     if (this.#isStopped || this.#running !== null) return
     const recorder = new Recorder({
@@ -89,7 +89,7 @@ export class Activity {
     })
   }
 
-  /** What this node has seen happen to the nodes; the oldest first. */
+  /** The node events that this node has observed, oldest first. */
   get events(): readonly NodeEvent[] {
     return this.#running?.recorder.nodeEvents().events ?? []
   }
@@ -107,7 +107,10 @@ export class Activity {
     return node.connectedPeers.map(({ nodeId }) => nodeId).filter(nodeId => node.isLive(nodeId) && isNew(nodeId))
   }
 
-  /** This node or another. Null if it cannot be asked, or does not respond within a second. */
+  /**
+   * Sends a request to this node or another. Returns null if the node is unavailable or does not respond within a
+   * second.
+   */
   async ask<A extends Api>(nodeId: NodeId, api: A, request: Body<A['request']>): Promise<Reply<A> | null> {
     const { storage, forwarder } = this.#parts
     if (this.#running === null) return null
@@ -117,7 +120,7 @@ export class Activity {
     return (response as { errorCode: number } | null)?.errorCode === kafkaErrors.NONE ? response : null
   }
 
-  /** Every node of the cluster, up or not. */
+  /** Sends the request to every node of the cluster. The reply is null for nodes that are down. */
   async askAll<A extends Api>(api: A, request: Body<A['request']>): Promise<Map<NodeId, Reply<A> | null>> {
     const asking = this.#parts.storage
       .nodes()

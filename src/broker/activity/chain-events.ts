@@ -1,10 +1,11 @@
 /**
- * Rolls and failovers, read from the chains in the metadata: where one segment follows another, the first says why it was sealed and the
- * second when. Every node therefore tells the same, also after a restart, for as long as retention keeps the segments. A segment that stayed
- * empty leaves the chain when it is sealed, and the time of the seal before it goes too.
+ * Derives roll and failover events from the segment chains in the metadata. For two consecutive segments, the first
+ * gives the reason for the seal and the second its time. Every node therefore reports the same events, also after a
+ * restart, for as long as retention keeps the segments. An empty segment is removed from the chain when it is sealed,
+ * which also loses the time of the preceding seal.
  *
- * One failure seals thousands of segments, so those of one kind and time become one event. Bound: `segmentsMax` segments are looked at,
- * the newest of each partition.
+ * One failure seals thousands of segments, so seals of the same kind and time are merged into one event. Bound: at most
+ * `segmentsMax` segments are scanned, the newest of each partition.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { SealReason, Segment } from '../../chain/segment.ts'
@@ -14,9 +15,9 @@ export const chainEventKinds = ['failover', 'recovery', 'handover', 'replicas', 
 
 export interface ChainEvent {
   readonly kind: (typeof chainEventKinds)[number]
-  /** Of the first of its seals. */
+  /** Time of the event's first seal. */
   atMs: number
-  /** The writer before. Null for rolls and changes of replicas, which are counted over all writers. */
+  /** The previous writer. Null for rolls and replica changes, which are counted across all writers. */
   readonly from: NodeId | null
   readonly to: Set<NodeId>
   segments: number
@@ -31,12 +32,12 @@ export interface TopicChains {
 }
 
 const segmentsMax = 100_000
-/** Seals of one kind and writer that are no further apart belong together. */
+/** Seals of the same kind and writer that are at most this far apart are merged into one event. */
 const burstMs = 5_000
-/** Rolls may never pause, so they are counted by the minute. */
+/** Rolls can happen continuously, so they are grouped by minute instead. */
 const rollsMs = 60_000
 
-/** The oldest first. */
+/** Returns the events, oldest first. */
 export function* chainEvents(topics: readonly TopicChains[]): Steps<ChainEvent[]> {
   const partitionCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
   const linksMax = Math.max(Math.floor(segmentsMax / partitionCount), 2)
@@ -60,7 +61,7 @@ function count(
 ): void {
   const kind = kindOf(sealed.sealReason, sealed.writer !== writer)
   if (kind === null) return
-  // The epochs tell whether this segment was opened by that seal. A writer that resumes after a restart raises its epoch too.
+  // The epochs show whether that seal opened this segment. A writer that resumes after a restart also raises its epoch.
   const isNext = writeEpoch === Math.max(sealed.writeEpoch, sealed.recoveryEpoch ?? 0) + 1
   if (!isNext && (kind !== 'roll' || sealed.writer !== writer)) return
   const from = kind === 'roll' || kind === 'replicas' ? null : sealed.writer
@@ -73,7 +74,7 @@ function count(
   event.topics.add(topic)
 }
 
-/** Null for a segment that was rewritten later: why it was first sealed is not known any more. */
+/** Returns null for a segment that was rewritten later, because its original seal reason is lost. */
 function kindOf(reason: SealReason, hasNewWriter: boolean): ChainEvent['kind'] | null {
   switch (reason) {
     case 'recovery':

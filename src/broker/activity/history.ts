@@ -1,4 +1,7 @@
-/** Adds up the rings of all nodes, and says whose part is missing: a node's ring is in its memory, and is gone with its process. */
+/**
+ * Sums the last hour's history of all nodes, and reports which nodes' data is missing. A node keeps its history
+ * (`Ring`) only in memory and loses it on a restart.
+ */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { ClusterNode, Traffic } from '../../engine/api/storage.ts'
 import type { Activity, Reply } from './activity.ts'
@@ -9,7 +12,7 @@ import { type Point, slotCount, slotMs, sumTraffic } from './ring.ts'
 export interface HistoryAsk {
   readonly nodes: readonly Pick<ClusterNode, 'nodeId' | 'isUp' | 'incarnation'>[]
   readonly nowMs: number
-  /** Null for all. */
+  /** Null selects all topics. */
   readonly topicIds: readonly TopicId[] | null
   readonly maySeeGroup: (groupId: string) => boolean
 }
@@ -17,11 +20,13 @@ export interface HistoryAsk {
 export interface ClusterHistory {
   /** The start of the first slot. */
   readonly fromMs: number
-  /** NaN where no node has a value, or one that has the slot could not tell. */
+  /** A value is NaN if no node has data for the slot, or if a node that was running then could not measure it. */
   readonly points: readonly Point[]
-  /** Slots that have a value, though this node may have served clients then and its part is not known. */
+  /**
+   * Time ranges whose sums may be too low: the named node may have served clients then, but its data is unavailable.
+   */
   readonly missing: readonly { readonly nodeId: NodeId; readonly fromMs: number; readonly toMs: number }[]
-  /** Null if a node that is up has not responded. */
+  /** The current rates, or null if a live node has not responded. */
   readonly current: Traffic | null
 }
 
@@ -46,7 +51,7 @@ export async function clusterHistory(
   const unknownUntil = new Map(removed.map(({ nodeId, atMs }) => [nodeId, atMs]))
   for (const [i, { nodeId, incarnation }] of nodes.entries()) {
     const startedAtMs = replies[i]?.startedAtMs ?? Number.POSITIVE_INFINITY
-    // A node has served nobody before its first start.
+    // A node in its first incarnation served no clients before it started, so none of its data is missing.
     if (replies[i] === null || incarnation > 1) unknownUntil.set(nodeId, startedAtMs)
   }
   const missing = [...unknownUntil].flatMap(([nodeId, untilMs]) => {
@@ -61,7 +66,7 @@ export async function clusterHistory(
   return { fromMs, points, missing, current: isComplete ? sumTraffic(histories.map(({ current }) => current)) : null }
 }
 
-/** Over the nodes that had started by the end of the slot. */
+/** Sums one slot over the nodes that had started by the end of that slot. */
 function sumAt(histories: readonly History[], index: number, fromMs: number): Point {
   const endMs = fromMs + (index + 1) * slotMs
   const points = histories.flatMap(({ startedAtMs, points }) => (startedAtMs < endMs ? (points[index] ?? []) : []))
@@ -69,12 +74,16 @@ function sumAt(histories: readonly History[], index: number, fromMs: number): Po
   return { ...sumTraffic(points), lag: points.reduce((sum, { lag }) => sum + lag, 0) }
 }
 
-/** In the slot from `startMs` on, and before `untilMs`. False only where this node saw that it was down, or had not joined yet. */
+/**
+ * Whether the node of `events` may have served clients in the slot that begins at `startMs`, before `untilMs`. False
+ * only if the local node observed that it was down or had not joined yet.
+ */
 function mayHaveServed(events: readonly NodeEvent[], startMs: number, untilMs: number): boolean {
   const changes = events.filter(({ kind }) => ['joined', 'started', 'returned', 'down'].includes(kind))
   const next = changes.find(({ atMs }) => atMs > startMs)
   const wasAbsent = next?.kind === 'joined' || changes.findLast(({ atMs }) => atMs <= startMs)?.kind === 'down'
-  // The start of the process that has responded is seen shortly before that process begins to record.
+  // The start event of the process that responded is observed shortly before that process begins to record, so it does
+  // not count.
   return !wasAbsent || (next !== undefined && next.atMs < Math.min(startMs + slotMs, untilMs - slotMs))
 }
 

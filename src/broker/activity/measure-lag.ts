@@ -1,4 +1,7 @@
-/** The lag in records of the consumer groups that this node coordinates. It reads no record, and sends each leader one request. */
+/**
+ * Measures the lag, in records, of the consumer groups that this node coordinates. It reads no records and sends one
+ * request to each leader.
+ */
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
@@ -8,14 +11,14 @@ import { StepMeter } from '../../io/steps.ts'
 import { lagIn } from '../gateway/lag.ts'
 import type { GroupLag } from './ring.ts'
 
-/** With more committed offsets on one node, the lag is not known. */
+/** If a node has more committed offsets than this, its lag is reported as unknown. */
 const offsetsMax = 100_000
 
 export interface LagParts {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: Pick<GroupCoordinator, 'list' | 'firstOffsets'>
-  /** Null where the leader does not respond. */
+  /** Requests the partitions' offset ranges from their leader. Returns null if the leader does not respond. */
   readonly askEnds: (leader: NodeId, partitions: readonly PartitionStore[]) => Promise<readonly LogRange[] | null>
 }
 
@@ -30,7 +33,7 @@ interface Position {
   readonly offset: number
 }
 
-/** By group and topic, without zeros. Null if any part of it is not known. */
+/** Returns the nonzero lags by group and topic, or null if any part of the lag is unknown. */
 export async function measureLag(parts: LagParts): Promise<GroupLag[] | null> {
   const positions = await positionsOf(parts)
   const ends = positions === null ? null : await endsOf(parts, new Set(positions.map(({ partition }) => partition)))
@@ -52,11 +55,11 @@ export function rangeHere(storage: Pick<Storage, 'nodeId'>, partition: Partition
   return leads ? { start: partition.logStartOffset, end: partition.highWatermark } : { start: -1, end: -1 }
 }
 
-/** In order of group and topic. */
+/** Returns the committed offsets, ordered by group and topic, or null if they are not all available. */
 async function positionsOf({ storage, clock, groups }: LagParts): Promise<Position[] | null> {
   const offsetsTopic = storage.topicByName(offsetsTopicName)
   if (offsetsTopic === undefined) return []
-  // No node reports the groups of such a partition.
+  // No node reports the groups of a leaderless partition, so the lag would be incomplete.
   if (offsetsTopic.partitions.some(({ leader }) => leader < 0)) return null
   const listed = await groups.list()
   if (listed.error !== 'NONE') return null

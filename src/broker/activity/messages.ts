@@ -1,4 +1,7 @@
-/** The requests by which a node collects what the other nodes have measured and observed. Nodes of release c701309 know none of them. */
+/**
+ * The requests by which a node collects the other nodes' measurements and observations. Nodes of release c701309
+ * support none of them.
+ */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
@@ -28,10 +31,10 @@ function api<const Request extends Table, const Response extends Table>(
   )
 }
 
-/** Per second. */
+/** Rates per second. */
 const rates = { recordsIn: float64, bytesIn: float64, bytesOut: float64 }
 
-/** In the order of the request. `lastWriteMs` is -1 where the node knows of no record. */
+/** Returns each topic's rates in request order. `lastWriteMs` is -1 if the node knows of no record. */
 export const topicActivityApi = api(
   'TopicActivity',
   'topicActivity',
@@ -39,7 +42,10 @@ export const topicActivityApi = api(
   { errorCode: int16, topics: array(struct({ ...rates, lastWriteMs: float64 })) },
 )
 
-/** A null list selects all. NaN is not known. `groupIds` are all groups in the node's ring, selected or not. */
+/**
+ * Returns the node's history of the last hour. A null list in the request selects everything, and NaN in the response
+ * means unknown. The response's `groupIds` lists all groups in the history, selected or not.
+ */
 export const historyApi = api(
   'History',
   'history',
@@ -82,7 +88,10 @@ export const nodeEventsApi = api(
   { errorCode: int16, events: array(struct({ kind: string, nodeId: int32, epoch: int64, atMs: float64 })) },
 )
 
-/** Counts of the last `measuredMs`. For a node of release 001570d that is the time since its start. */
+/**
+ * Returns the object store request counts of the last `measuredMs`. For a node of release 001570d, that is the time
+ * since it started.
+ */
 export const storeUseApi = api(
   'StoreUse',
   'storeUse',

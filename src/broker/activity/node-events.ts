@@ -1,6 +1,6 @@
 /**
- * What happened to the nodes while this one ran. The metadata has only their present state, so each node notes the changes that it
- * sees, and the timeline merges the notes of all nodes.
+ * Records what happened to the cluster's nodes while this node was running. The metadata has only their current state,
+ * so each node records the changes that it observes, and the timeline merges the events of all nodes.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { NodeState } from '../../cluster/metadata.ts'
@@ -20,7 +20,7 @@ export const nodeEventKinds = [
 export interface NodeEvent {
   readonly kind: (typeof nodeEventKinds)[number]
   readonly nodeId: NodeId
-  /** The Raft term of a new controller, else the node's incarnation. */
+  /** The Raft term for a `controller` event, otherwise the node's incarnation. */
   readonly epoch: number
   readonly atMs: number
 }
@@ -30,12 +30,12 @@ export interface Members {
     NodeId,
     { readonly isUp: boolean; readonly incarnation: number; readonly state: NodeState }
   >
-  /** -1 where there is none. */
+  /** -1 if there is no controller. */
   readonly controller: NodeId
   readonly term: number
 }
 
-/** The oldest are dropped first. */
+/** Maximum number of stored events. The oldest are dropped first. */
 export const eventsMax = 200
 
 const stateEvents = { active: 'undrained', draining: 'draining', lost: 'lost' } as const
@@ -46,7 +46,7 @@ export class NodeEvents {
   #nodes: Members['nodes']
   #term: number
 
-  /** What was so before `nowMs` has no known time, and is no event. */
+  /** The initial state of the other nodes produces no events, because the times of earlier changes are unknown. */
   constructor(self: NodeId, { nodes, term }: Members, nowMs: number) {
     this.#self = self
     this.#nodes = new Map(nodes)
@@ -55,7 +55,7 @@ export class NodeEvents {
     this.#events.push({ kind: epoch === 1 && nodes.size > 1 ? 'joined' : 'started', nodeId: self, epoch, atMs: nowMs })
   }
 
-  /** The oldest first. */
+  /** All events, oldest first. */
   get all(): readonly NodeEvent[] {
     return this.#events
   }
@@ -68,7 +68,7 @@ export class NodeEvents {
       const before = this.#nodes.get(nodeId)
       if (before === undefined) note('joined', nodeId, incarnation)
       else if (incarnation !== before.incarnation) note('started', nodeId, incarnation)
-      // A node that stalled learns only afterwards that it was down.
+      // Skip this node: after a stall it learns only afterwards that it was marked down.
       if (before !== undefined && nodeId !== this.#self) {
         if (!isUp && before.isUp) note('down', nodeId, incarnation)
         if (isUp && !before.isUp && incarnation === before.incarnation) note('returned', nodeId, incarnation)
@@ -83,12 +83,12 @@ export class NodeEvents {
   }
 }
 
-/** Nodes see one change at slightly different times. */
+/** Observations within this interval count as one event, because nodes see a change at slightly different times. */
 const sameEventMs = 30_000
 
 /**
- * Each event once, at the earliest time that a node saw it; the oldest first. One node's own notes are never merged with each other:
- * a node can be drained twice in a minute.
+ * Returns each event once, oldest first, with the earliest time at which a node observed it. Events from the same
+ * observer are never merged, because a node can be drained twice in a minute.
  */
 export function mergeEvents(byNode: readonly (readonly NodeEvent[])[]): NodeEvent[] {
   const notes = byNode.flatMap((events, witness) => events.map(event => ({ event, witness })))

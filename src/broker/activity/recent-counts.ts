@@ -1,9 +1,10 @@
 /**
- * How much counters have risen lately, for estimates of cost. The mean since the start would hide a load that began an hour ago, and
- * keep one that has ended.
+ * Measures the recent increase of counters, for cost estimates. An average since startup would hide a load that began
+ * an hour ago, and would still show one that has ended.
  *
- * The counters are copied now and then, and compared with the oldest of three copies. That is 10 to 15 minutes old. In a node's first
- * half hour it is younger, so that the requests of the start drop out after three minutes.
+ * The counters are snapshotted periodically and compared with the oldest of three snapshots, which is 10 to 15 minutes
+ * old. In a node's first half hour the snapshots are more frequent, so that startup requests drop out after three
+ * minutes.
  */
 import type { Clock } from '../../io/clock.ts'
 
@@ -16,7 +17,7 @@ export class RecentCounts {
   readonly #clock: Clock
   readonly #read: () => Counts
   readonly #startedMs: number
-  /** The oldest first. */
+  /** Snapshots of the counters, oldest first. */
   #copies: readonly { readonly atMs: number; readonly counts: Counts }[]
 
   constructor(clock: Clock, read: () => Counts) {
@@ -26,7 +27,7 @@ export class RecentCounts {
     this.#copies = [{ atMs: this.#startedMs, counts: new Map() }]
   }
 
-  /** To be called every few seconds. */
+  /** Takes a snapshot if one is due. Call it every few seconds. */
   tick(): void {
     const nowMs = this.#clock.monotonicMs()
     const dueMs = Math.min(Math.max((nowMs - this.#startedMs) / 6, pauseMs.min), pauseMs.max)
@@ -34,7 +35,7 @@ export class RecentCounts {
     this.#copies = [...this.#copies, { atMs: nowMs, counts: this.#read() }].slice(-copiesMax)
   }
 
-  /** Without the counters that have not risen. */
+  /** Returns each counter's increase since the oldest snapshot, and the elapsed time. Omits unchanged counters. */
   risen(): { readonly ms: number; readonly counts: Counts } {
     const [{ atMs = 0, counts: before = new Map<string, number>() } = {}] = this.#copies
     const all = Array.from(this.#read(), ([name, count]) => [name, count - (before.get(name) ?? 0)] as const)

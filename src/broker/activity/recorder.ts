@@ -1,6 +1,6 @@
 /**
- * Records one node's last hour, and responds to the requests in `messages.ts`. A timer fires once a slot. While nothing is written or
- * read, it looks at no partition and sends no request.
+ * Records one node's activity of the last hour, and responds to the requests in `messages.ts`. A timer fires once per
+ * slot. While nothing is written or read, the recorder scans no partitions and sends no requests.
  */
 
 import type { NodeId, TopicId } from '../../base/ids.ts'
@@ -15,7 +15,7 @@ import { RecentCounts } from './recent-counts.ts'
 import { LagSample, noTraffic, RateSample, Ring, slotMs, sumTraffic } from './ring.ts'
 import { TopicMeters } from './topic-meters.ts'
 
-/** What only the program around the broker knows. */
+/** Facts about the process, supplied by the program that hosts the broker. */
 export interface ProcessFacts {
   readonly version: () => string
   readonly memoryBytes: () => number
@@ -39,9 +39,9 @@ export class Recorder {
   readonly #startedMs: number
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
-  /** Changes with every append, read and metadata command on this node. */
+  /** A sum of counters that changes with every append, read and metadata command on this node. */
   #changes = -1
-  /** Slots in a row without a change here, and without one in the whole cluster. */
+  /** Number of consecutive slots without activity on this node, and in the whole cluster. */
   readonly #quietSlots = { node: 0, cluster: 0 }
   #lag: LagSample | null = null
   #isMeasuringLag = false
@@ -109,7 +109,7 @@ export class Recorder {
     return { events: this.events.all }
   }
 
-  /** Of the last minutes. */
+  /** Returns this node's object store requests of the last few minutes. */
   storeUse() {
     const { ms, counts } = this.#storeUse.risen()
     const rows = (wanted: StoreCount) =>
@@ -134,14 +134,20 @@ export class Recorder {
     return sumTraffic(topics.map(topic => this.#meters.current(topic)))
   }
 
-  /** The newest timestamp is exact, unless the producer chose another time. What this node observed may be a slot late. */
+  /**
+   * Estimates the time of the last write. The newest record timestamp is exact unless the producer set a different
+   * time. The time at which this node observed the write may be one slot late.
+   */
   #lastWriteMs(topic: Topic): number {
     const newestMs = this.#newestMs(topic)
     const observedMs = this.#meters.writtenAtMs(topic) ?? newestMs
     return observedMs - newestMs > slotMs ? observedMs : Math.min(newestMs, observedMs)
   }
 
-  /** The newest timestamp in the partitions that this node leads; -1 without one. Producers choose it, so it may lie in the future. */
+  /**
+   * Returns the newest timestamp in the partitions that this node leads, or -1. It is capped at the current time,
+   * because producers can set future timestamps.
+   */
   #newestMs({ partitions }: Topic): number {
     const { engine, clock } = this.#parts
     let newestMs = -1
@@ -156,7 +162,10 @@ export class Recorder {
     this.events.update(membersOf(this.#parts.engine), this.#parts.clock.nowMs())
   }
 
-  /** `marginMs`: a timer that fires a little early must not end the same slot twice. */
+  /**
+   * Sets the timer for the end of the slot. `marginMs` keeps a timer that fired slightly early from ending the same
+   * slot twice.
+   */
   #schedule(marginMs: number): void {
     const { clock } = this.#parts
     const nowMs = clock.nowMs()
@@ -174,7 +183,7 @@ export class Recorder {
     this.#noteMembers()
     this.#storeUse.tick()
     this.#countQuietSlots()
-    // The first quiet slot is still sampled: that brings the current rates to zero.
+    // The first idle slot is still sampled, which brings the current rates to zero.
     const isIdle = this.#quietSlots.node > 1
     if (isIdle) this.#meters.skip()
     const slot = this.#ring.add(number, isIdle ? idleRates : new RateSample(this.#meters.sample(engine.topics())))
@@ -190,7 +199,8 @@ export class Recorder {
     const quiet = this.#quietSlots
     quiet.node = changes === this.#changes ? quiet.node + 1 : 0
     this.#changes = changes
-    // The controller reports every node with traffic, and one batch stays in that report for longer than a slot.
+    // The controller's load report lists every node with traffic, and even one batch stays in that report for longer
+    // than a slot.
     const areOthersQuiet = engine.node.isAlone || engine.node.load.status?.loads.length === 0
     quiet.cluster = quiet.node > 0 && areOthersQuiet ? quiet.cluster + 1 : 0
   }

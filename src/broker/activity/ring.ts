@@ -1,8 +1,10 @@
 /**
- * One node's traffic and consumer lag of the last hour, in slots of ten seconds. Slots are numbered by the time of day, so that those of
- * different nodes can be added up. Values are kept by topic and group, because a user must see only what the ACLs allow.
+ * A ring buffer with one node's traffic and consumer lag of the last hour, in slots of ten seconds. Slots are numbered
+ * by wall-clock time, so that the slots of different nodes can be summed. Values are kept per topic and group, because
+ * a user may see only what the ACLs allow.
  *
- * Bounds: a slot names the `topicsMax` busiest topics and the `lagsMax` largest lags, and has the rest as a sum. Zeros are not stored.
+ * Bounds: a slot stores the `topicsMax` busiest topics and the `lagsMax` largest lags individually. The rest count only
+ * towards the total. Zeros are not stored.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { Traffic } from '../../engine/api/storage.ts'
@@ -24,7 +26,7 @@ export interface GroupLag {
   readonly records: number
 }
 
-/** Null selects all, including deleted ones and those beyond the bounds. */
+/** The topics and groups to sum. Null selects all, including deleted ones and those beyond the per-slot limits. */
 export interface Selection {
   readonly topics: ReadonlySet<TopicId> | null
   readonly groups: ReadonlySet<string> | null
@@ -37,7 +39,7 @@ export interface Point extends Traffic {
 
 export class RateSample {
   readonly #topicIds: readonly TopicId[]
-  /** Three for each topic. */
+  /** Three values per topic: records in, bytes in, bytes out. */
   readonly #values: Float32Array
   readonly #total: Traffic
   readonly #hasRest: boolean
@@ -89,7 +91,7 @@ export class LagSample {
 interface Slot {
   readonly number: number
   readonly rates: RateSample
-  /** Null where it could not be found out. */
+  /** Null if the lag could not be measured. */
   lag: LagSample | null
 }
 
@@ -103,7 +105,7 @@ export class Ring {
     return slot
   }
 
-  /** The `slotCount` slots from `first` on. */
+  /** Returns the points of the `slotCount` slots that start at slot `first`. */
   points(first: number, selection: Selection): Point[] {
     return Array.from({ length: slotCount }, (_, i) => {
       const slot = this.#slots.get((first + i) % slotCount)
@@ -112,7 +114,7 @@ export class Ring {
     })
   }
 
-  /** Those that have lagged. */
+  /** Returns the groups that had lag in any slot. */
   groupIds(): string[] {
     const samples = new Set(Array.from(this.#slots.values(), ({ lag }) => lag))
     return [...new Set([...samples].flatMap(lag => lag?.groupIds ?? []))]

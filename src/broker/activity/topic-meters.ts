@@ -1,4 +1,7 @@
-/** Turns the partitions' traffic counters into rates by topic. Internal topics have no place in the ring, but they have current rates. */
+/**
+ * Converts the partitions' traffic counters to rates per topic. Internal topics are left out of the history, but have
+ * current rates.
+ */
 import type { TopicId } from '../../base/ids.ts'
 import type { Topic, Traffic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -8,13 +11,13 @@ import { noTraffic, sumTraffic, type TopicRates } from './ring.ts'
 interface Meter {
   last: Traffic
   before: Traffic
-  /** When this node first saw the latest count of records. */
+  /** The topic's latest count of appended records, and when this node first observed it. */
   written: { readonly records: number; readonly atMs: number } | null
 }
 
 export class TopicMeters {
   readonly #clock: Clock
-  /** Of topics that have had traffic. */
+  /** Meters of the topics that have had traffic. */
   #meters = new Map<TopicId, Meter>()
   #lastMs: number
   #beforeMs: number
@@ -25,7 +28,7 @@ export class TopicMeters {
     this.#beforeMs = this.#lastMs
   }
 
-  /** The rates since the last sample, of the topics that had traffic. */
+  /** Returns the rates since the last sample, for the topics that had traffic. */
   sample(topics: readonly Topic[]): TopicRates[] {
     const elapsedMs = this.#clock.monotonicMs() - this.#lastMs
     const meters = new Map<TopicId, Meter>()
@@ -45,19 +48,22 @@ export class TopicMeters {
     return rates
   }
 
-  /** In place of a sample, when no counter has changed since the last but one. */
+  /** Replaces `sample` when no counter has changed since the second-to-last sample. */
   skip(): void {
     this.#beforeMs = this.#lastMs
     this.#lastMs = this.#clock.monotonicMs()
   }
 
-  /** Over the last slot and the one that has begun. */
+  /** Returns the topic's rates over the last complete slot and the current one. */
   current(topic: Topic): Traffic {
     const before = this.#meters.get(topic.id)?.before ?? noTraffic
     return ratesOf(before, countersOf(topic), this.#clock.monotonicMs() - this.#beforeMs)
   }
 
-  /** Up to one slot late. Null if this node has appended nothing to the topic since its start. */
+  /**
+   * Returns the time of this node's last append to the topic, up to one slot late. Null if there was none since the
+   * node started.
+   */
   writtenAtMs(topic: Topic): number | null {
     const counted = countersOf(topic)
     return counted.recordsIn === 0 ? null : (this.#meterOf(topic, counted).written?.atMs ?? null)
@@ -74,7 +80,7 @@ export class TopicMeters {
 const countersOf = ({ partitions }: Topic) => sumTraffic(partitions.map(({ traffic }) => traffic))
 
 function ratesOf(from: Traffic, to: Traffic, elapsedMs: number): Traffic {
-  // Just after a start, one batch must not look like a flood.
+  // Average over at least one second, so that a single batch just after startup does not show as a huge rate.
   const seconds = Math.max(elapsedMs / 1000, 1)
   return {
     recordsIn: (to.recordsIn - from.recordsIn) / seconds,

@@ -1,6 +1,6 @@
 /**
- * Changes of dynamic broker configs: of this node, or of the cluster-wide defaults when the resource has no name. A change is made
- * for one version of the stored configs, and made again when another change came first.
+ * Changes dynamic broker configs: those of this node, or the cluster-wide defaults if the resource name is empty. A
+ * change is conditional on the version of the stored configs, and is retried if a concurrent change came first.
  */
 import { clusterWide, type StoredBrokerConfigs, withScope } from '../../cluster/broker-configs.ts'
 import { brokerDefinition, conflictIn } from '../../config/configs.ts'
@@ -10,18 +10,18 @@ import { dynamicConfigsOf } from '../../engine/api/broker-config-store.ts'
 import type { RequestContext } from '../request/context.ts'
 import { areEqual, type ConfigRefusal, type ConfigRules, type Configs, invalid } from './config-resources.ts'
 
-/** How often a change is made again because others were faster. */
+/** Maximum number of attempts when concurrent changes conflict. */
 const attemptsMax = 100
 
 export interface BrokerChange {
   readonly isClusterWide: boolean
   readonly validateOnly: boolean
-  /** What the request makes of the scope's configs. */
+  /** Computes the scope's new configs from its current ones. */
   readonly apply: (before: Configs, rules: ConfigRules) => Configs | ConfigRefusal
   readonly onChanged: (before: Configs, after: Configs) => void
 }
 
-/** Resolves to null when the configs are as asked for. */
+/** Applies the change. Returns null on success, or the reason for the refusal. */
 export async function changeBrokerConfigs(
   change: BrokerChange,
   context: RequestContext,
@@ -31,13 +31,15 @@ export async function changeBrokerConfigs(
   const scope = change.isClusterWide ? clusterWide : storage.nodeId
   const deadlineMs = context.deadlineMs
   for (let attempt = 0; attempt < attemptsMax && context.parts.clock.monotonicMs() < deadlineMs; attempt++) {
-    // A node that lags would take the removal of a config that it has not heard of for done.
+    // Catch up with the metadata first: a lagging node would treat the removal of a config that it has not seen yet as
+    // already done.
     if (!(await storage.catchUp())) continue
     const { stored } = store
     const before = stored.scopes.get(scope) ?? new Map<string, string>()
     const after = change.apply(before, rulesOf(change, context))
     if ('error' in after) return after
-    // Raises no feature level: kafka-reassign-partitions --verify removes throttles whether they were set or not.
+    // A change without effect must not raise the feature level: `kafka-reassign-partitions --verify` removes throttles
+    // whether or not they were set.
     if (areEqual(before, after)) return null
     const refusal = whyNotYet(store.outdatedNodes) ?? newConflict(stored, withScope(stored, scope, after), context)
     if (refusal !== null || change.validateOnly) return refusal
@@ -67,7 +69,10 @@ function rulesOf({ isClusterWide }: BrokerChange, { parts: { configs } }: Reques
   }
 }
 
-/** Not UNSUPPORTED_VERSION: kafka-configs would replace the message by one about the API. */
+/**
+ * Refuses changes while any node runs an older release. The error is not UNSUPPORTED_VERSION, because `kafka-configs`
+ * would replace the message with one about the API.
+ */
 function whyNotYet(outdated: readonly number[]): ConfigRefusal | null {
   if (outdated.length === 0) return null
   const nodes = outdated.length === 1 ? `node ${outdated[0]} runs` : `nodes ${outdated.join(', ')} run`
@@ -78,8 +83,9 @@ function whyNotYet(outdated: readonly number[]): ConfigRefusal | null {
 }
 
 /**
- * A conflict that the change would cause on any node: among the defaults, or with the configs of a topic. One that was there
- * before does not stand in the way. This node's configs from the start stand in for those of the others, which it does not know.
+ * Returns a config conflict that the change would introduce on any node, either among the defaults or with a topic's
+ * configs. Existing conflicts are ignored. This node does not know the other nodes' static configs, so it assumes that
+ * they equal its own.
  */
 function newConflict(
   before: StoredBrokerConfigs,

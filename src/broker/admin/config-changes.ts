@@ -1,9 +1,9 @@
 /**
- * Changes of configs, as AlterConfigs and IncrementalAlterConfigs ask for them: each resource has an outcome of its own and
- * is changed as a whole or not at all. The two differ only in what a change makes of the configs of a topic, a group or a broker.
+ * Config changes for AlterConfigs and IncrementalAlterConfigs. Each resource has its own result and is changed
+ * atomically. The two APIs differ only in how they compute the new configs of a topic, group or broker.
  *
- * Changes that meet are put one after the other: each is made for a version of the topic, and made anew when somebody was
- * faster.
+ * Concurrent changes are serialized optimistically: each is conditional on the topic's version, and is retried if
+ * another change came first.
  */
 
 import {
@@ -40,9 +40,9 @@ import {
 } from './config-resources.ts'
 import { dropFromStore, whyNotUntiered } from './untiering.ts'
 
-/** How often a change is made anew because others were faster. */
+/** Maximum number of attempts when concurrent changes conflict. */
 const attemptsMax = 100
-/** Neither request says how long its client waits. */
+/** Timeout of a change. Neither API has a timeout field. */
 const alterMsMax = 30_000
 
 export interface AskedChange extends NamedResource {
@@ -53,10 +53,10 @@ export interface AskedChange extends NamedResource {
   }[]
 }
 
-/** As IncrementalAlterConfigs numbers them; AlterConfigs sets. */
+/** The operation codes of IncrementalAlterConfigs. AlterConfigs always uses `set`. */
 export const configOperations = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
-/** What a change makes of a resource's own configs, already validated, or why it is refused. */
+/** Computes and validates a resource's new config overrides from its current ones, or returns a refusal. */
 export type Change<A> = (asked: A, own: Configs, rules: ConfigRules) => Configs | ConfigRefusal
 
 interface ChangeOutcome extends NamedResource {
@@ -68,7 +68,7 @@ interface ChangeAnswer {
   readonly responses: readonly (NamedResource & { readonly errorCode: number; readonly errorMessage: string | null })[]
 }
 
-/** The answer to a request that asks for changes. */
+/** Applies a request's changes and builds the response. */
 export async function answerChanges<A extends AskedChange>(
   resources: readonly A[],
   change: Change<A>,
@@ -78,7 +78,7 @@ export async function answerChanges<A extends AskedChange>(
   return answerOf(await changeConfigs(resources, change, validateOnly, context))
 }
 
-/** The answer to one that failed as a whole. */
+/** Builds the response for a request that failed as a whole. */
 export function failChanges(resources: readonly NamedResource[], error: KafkaErrorName): ChangeAnswer {
   return answerOf(resources.map(resource => ({ ...resource, error, message: null })))
 }
@@ -94,7 +94,7 @@ function answerOf(outcomes: readonly ChangeOutcome[]): ChangeAnswer {
   }
 }
 
-/** The outcomes of a request's changes, one for each resource. */
+/** Applies a request's changes and returns one outcome per resource. */
 async function changeConfigs<A extends AskedChange>(
   resources: readonly A[],
   change: Change<A>,
@@ -163,7 +163,7 @@ async function changeGroup<A extends AskedChange>(
   const rules: ConfigRules = {
     check: (name, value) => refusalOf(groupConfigProblem(broker, name, value)),
     typeOf: name => groupDefinition(name)?.type,
-    // Only lists build on the inherited value, and groups have none.
+    // The inherited value is needed only for list configs, and groups have none.
     inherited: () => undefined,
   }
   const group = asked.resourceName
@@ -215,18 +215,19 @@ async function changeTopic<A extends AskedChange>(
       const message = `Tiered storage can be disabled for a topic only after all nodes are upgraded: ${tooEarly}.`
       return { refusal: { error: 'INVALID_CONFIG', message } }
     }
-    // First, so that a node which is killed in between is asked once more, and no topic out of the store has records only there.
-    // A compacted topic would lose the newest value of old keys: compaction brings its records back to the disks instead.
+    // Drop the remote-only records before the config changes. If the node is killed in between, the client retries, and
+    // no untiered topic is left with records that exist only in the object store. Compacted topics are exempt, because
+    // they would lose the newest value of old keys; compaction brings their records back to local disks instead.
     const drops = leavesStore && !settings.compacts
     if (drops) await dropFromStore(topic)
     const error = await storage.configureTopic(topic.id, topic.version, changed)
     if (error === 'NONE') {
-      // What disks have let go of meanwhile.
+      // Also drop the segments whose local replicas were deleted in the meantime.
       if (drops) await dropFromStore(topic)
       tell(context, { event: 'topic configured', topic: topic.name, configs: differences(topic.configs, changed) })
       return { refusal: null }
     }
-    // A topic that went meanwhile is looked for once more, by its name: there may be another.
+    // If the topic was deleted meanwhile, retry by name: it may have been recreated.
     if (error === 'STALE' || error === 'UNKNOWN_TOPIC_ID') continue
     return { refusal: { error, message: 'The change was refused.' } }
   }
@@ -244,10 +245,16 @@ function topicRules(broker: BrokerConfigs): ConfigRules {
   }
 }
 
-/** Of brokers' own topics: nothing in them is ever too old, and it is read as it was written. */
+/**
+ * Configs that are fixed for internal topics: their records must never expire, and must be read exactly as they were
+ * written.
+ */
 const neededByBrokers = ['cleanup.policy', 'compression.type']
 
-/** Without these the next start of the broker would not find what it had promised. */
+/**
+ * Refuses a change to `neededByBrokers`. After such a change, a restarted broker could not load state that it had
+ * acknowledged.
+ */
 function brokersNeed(
   overrides: ReadonlyMap<string, string>,
   changed: ReadonlyMap<string, string>,
@@ -258,7 +265,10 @@ function brokersNeed(
   return { error: 'INVALID_CONFIG', message }
 }
 
-/** What has no configs that can be altered: to alter none of them, or to reset them, is to succeed. */
+/**
+ * Handles resource types that have no alterable configs. An empty change or a reset succeeds, and setting a config is
+ * refused.
+ */
 function refuseFixed(
   type: typeof resourceTypes.brokerLogger | typeof resourceTypes.clientMetrics,
   name: string,
@@ -281,7 +291,7 @@ function refuseFixed(
   }
 }
 
-/** What a change sets; null for what it resets. */
+/** Returns the changed configs with their new values; null marks a config that was reset. */
 function differences(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>) {
   const names = new Set([...before.keys(), ...after.keys()])
   const changed = [...names].filter(name => before.get(name) !== after.get(name))

@@ -1,4 +1,6 @@
-/** What has configs, by Kafka's numbers, and who may look at them or change them. */
+/**
+ * The resource types that have configs, with Kafka's type codes, and the permissions needed to describe or alter them.
+ */
 
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { ConfigType } from '../../config/topic-config-table.ts'
@@ -25,13 +27,13 @@ export interface ConfigRefusal {
 
 export type Configs = ReadonlyMap<string, string>
 
-/** What a change has to know about the configs of a topic, or of a broker. */
+/** The config definitions that a change needs, for a topic, group or broker. */
 export interface ConfigRules {
-  /** Why the config cannot be set to this value; null if it can. */
+  /** Returns the reason why the config cannot be set to this value, or null if it can. */
   readonly check: (name: string, value: string) => ConfigRefusal | null
-  /** Undefined for a config that cannot be set. */
+  /** Returns the config's type, or undefined if the config cannot be set. */
   readonly typeOf: (name: string) => ConfigType | undefined
-  /** The value that holds while the resource has none of its own. */
+  /** Returns the value that applies when the resource has no override. */
   readonly inherited: (name: string) => string | undefined
 }
 
@@ -49,17 +51,17 @@ export function isResourceType(type: number): type is ResourceType {
   return allTypes.includes(type)
 }
 
-/** Those that are topics. */
+/** Returns the resources that are topics. */
 export function topicsAmong(resources: readonly NamedResource[]): readonly NamedTopic[] {
   return resources.filter(one => one.resourceType === resourceTypes.topic).map(one => ({ name: one.resourceName }))
 }
 
-/** One text per resource, to find those that a request names twice. */
+/** Returns a unique key for a resource, used to detect duplicates in a request. */
 export function resourceKey({ resourceType, resourceName }: NamedResource): string {
   return `${resourceType}/${resourceName}`
 }
 
-/** Why the client may not do that to the resource; null when it may. */
+/** Returns the authorization error if the client may not perform `operation` on the resource, otherwise null. */
 export function accessRefusal(
   context: RequestContext,
   type: ResourceType,
@@ -90,7 +92,7 @@ export function findNamedTopic({ parts }: RequestContext, name: string): Topic |
   return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 'There is no such topic.' }
 }
 
-/** What is wrong with the name of a broker that a request was sent to; null when it is this one's number. */
+/** Returns a refusal unless `name` is this broker's id, in which case it returns null. */
 export function brokerNameRefusal({ parts }: RequestContext, name: string): ConfigRefusal | null {
   const own = String(parts.storage.nodeId)
   if (name === own) return null

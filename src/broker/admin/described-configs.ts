@@ -1,4 +1,7 @@
-/** Configs as tools are told of them: each with its value, its source, and its synonyms in order of precedence. */
+/**
+ * Builds the config entries of DescribeConfigs: each with its value, its source, and its synonyms in order of
+ * precedence.
+ */
 
 import { type BrokerConfigs, brokerDefinitionList, fixedBy } from '../../config/configs.ts'
 import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
@@ -14,10 +17,10 @@ import {
 } from '../../config/topic-config-table.ts'
 import type { TopicSpec } from '../../engine/api/storage.ts'
 
-/** Where a value comes from, by Kafka's numbers. */
+/** Kafka's codes for the source of a config value. */
 export const configSources = { topic: 1, dynamicBroker: 2, dynamicDefault: 3, broker: 4, default: 5 } as const
 export type ConfigSource = (typeof configSources)[keyof typeof configSources]
-/** Only a group's configs have this source. */
+/** Kafka's config source for a group's override. */
 const groupSource = 8
 
 const configTypes = {
@@ -32,13 +35,13 @@ const configTypes = {
 
 export interface DescribedConfig<Source = ConfigSource> {
   readonly name: string
-  /** Null for a config that has no value of its own, as log.retention.ms where only log.retention.hours has one. */
+  /** Null for a config without a value, such as `log.retention.ms` when only `log.retention.hours` is set. */
   readonly value: string | null
   readonly source: Source
   readonly readOnly: boolean
   readonly typeCode: number
   readonly doc: string
-  /** Everything that gives it a value, the winner first. */
+  /** All settings that supply a value for this config, the effective one first. */
   readonly synonyms: readonly DescribedSynonym<Source>[]
 }
 
@@ -48,7 +51,7 @@ export interface DescribedSynonym<Source = ConfigSource> {
   readonly source: Source
 }
 
-/** Every config of a topic, in order of name. `nodes`: how many the cluster has. */
+/** Describes every config of a topic, sorted by name. `nodes` is the number of nodes in the cluster. */
 export function describeTopicConfigs(
   broker: BrokerConfigs,
   { configs: overrides, replicationFactor }: Pick<TopicSpec, 'configs' | 'replicationFactor'>,
@@ -58,7 +61,7 @@ export function describeTopicConfigs(
   const layers = layersOf(broker)
   return topicConfigTable.map((row): DescribedConfig => {
     const { value, source } = broker.topicDefaults.get(row.name)!
-    // Its default depends on the topic.
+    // The default of `min.insync.replicas` depends on the topic.
     const isMinInsync = row.name === minInsyncConfig
     const inherited = { value: isMinInsync && source === 'default' ? minInsync : value, source: configSources[source] }
     const synonyms = isMinInsync ? [{ name: row.name, default: minInsync }] : row.synonyms
@@ -76,8 +79,8 @@ export function describeTopicConfigs(
 }
 
 /**
- * Every config of a broker, in order of name; those that only Apache Kafka has a use for where they are set. Facts are what
- * the running node knows of its own.
+ * Describes every config of a broker, sorted by name. Configs that only Apache Kafka uses appear only if they are set.
+ * `facts` are values that the running node determines itself.
  */
 export function describeBrokerConfigs(broker: BrokerConfigs, facts: ReadonlyMap<string, string>): DescribedConfig[] {
   const layers = layersOf({ dynamic: broker.dynamic, given: new Map([...broker.given, ...facts]) })
@@ -100,7 +103,7 @@ export function describeBrokerConfigs(broker: BrokerConfigs, facts: ReadonlyMap<
   })
 }
 
-/** Only what is set for the whole cluster, in order of name. */
+/** Describes only the configs that are set cluster-wide, sorted by name. */
 export function describeClusterConfigs({ dynamic }: BrokerConfigs): DescribedConfig[] {
   return [...dynamicConfigTable.values()].flatMap(row => {
     const value = dynamic.cluster.get(row.name)
@@ -139,7 +142,7 @@ interface Layer {
   readonly configs: ReadonlyMap<string, string>
 }
 
-/** Where a broker's values come from, in order of precedence. */
+/** Returns the sources of a broker's config values, in order of precedence. */
 function layersOf({ dynamic, given }: Pick<BrokerConfigs, 'dynamic' | 'given'>): readonly Layer[] {
   return [
     { source: configSources.dynamicBroker, configs: dynamic.node },
@@ -150,7 +153,10 @@ function layersOf({ dynamic, given }: Pick<BrokerConfigs, 'dynamic' | 'given'>):
 
 const kafkaOnly: ReadonlySet<string> = new Set(kafkaOnlyBrokerConfigs.map(({ name }) => name))
 
-/** `log.retention.ms` is followed by `log.retention.minutes` and `.hours`: what counts where it is not set. */
+/**
+ * Maps a config to itself and its fallbacks in coarser units. For example, `log.retention.ms` falls back to
+ * `log.retention.minutes` and then `log.retention.hours`.
+ */
 const coarserUnits: ReadonlyMap<string, readonly Defaulted[]> = new Map(
   topicConfigTable.flatMap(({ synonyms }: { readonly synonyms: readonly Synonym[] }) =>
     synonyms.map(({ name }, index) => [name, synonyms.slice(index)] as const),
@@ -163,7 +169,7 @@ function factsOf({ type, doc, unused }: ConfigDefinition) {
   return { typeCode: configTypes[type], doc: unused === undefined ? doc : `${doc} No effect here: ${unused}.` }
 }
 
-/** Layer by layer and then the defaults, in each the finer unit first: the order in which values are looked for. */
+/** Lists the synonyms in lookup order: layer by layer and then the defaults, with the finer unit first in each. */
 function synonymsOf(layers: readonly Layer[], synonyms: readonly Defaulted[]): DescribedSynonym[] {
   const described: DescribedSynonym[] = []
   for (const { source, configs } of layers) {

@@ -1,11 +1,11 @@
-/** What the quota `controller_mutation_rate` is asked before partitions are made or deleted. */
+/** Checks the `controller_mutation_rate` quota before partitions are created or deleted. */
 import type { Api } from '../../wire/api-keys.ts'
 import type { RequestContext } from '../request/context.ts'
 
 export const mayChange = (context: RequestContext, api: Api, partitions: number): boolean =>
   context.parts.quotas?.mayChange(context, api, partitions) ?? true
 
-/** In Kafka's words. */
+/** The quota error, with Kafka's message text. */
 export const tooManyChanges = {
   error: 'THROTTLING_QUOTA_EXCEEDED',
   message: 'The throttling quota has been exceeded.',

@@ -1,4 +1,7 @@
-/** What UnregisterBroker and the command line's request share: the ACL, the change and its line in the log. */
+/**
+ * Shared by UnregisterBroker and the command line's request: checks the ACL, changes the node's state and logs the
+ * change.
+ */
 import type { DepartureRequest, DepartureResult } from '../../engine/api/departures.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { tell } from '../request/audit.ts'

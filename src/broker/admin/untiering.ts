@@ -3,7 +3,10 @@
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 
-/** Records that only the object store has go when a topic leaves it, and whoever wants that has to say so. */
+/**
+ * Disabling tiered storage deletes the records that exist only in the object store, so the operator must opt in.
+ * Returns the refusal message, or null if the change is allowed.
+ */
 export function whyNotUntiered(
   topic: Topic,
   settings: TopicSettings,
@@ -19,7 +22,10 @@ export function whyNotUntiered(
   )
 }
 
-/** The log begins with what is on disk: what only the store has is condemned, and goes. Of the rest `engine/tiering/disablement.ts` takes care. */
+/**
+ * Advances each partition's log start offset past the segments that exist only in the object store, which deletes them.
+ * `engine/tiering/disablement.ts` handles the remaining objects.
+ */
 export async function dropFromStore({ partitions }: Topic): Promise<void> {
   for (const partition of partitions) {
     const end = partition.segments().findLast(({ place }) => place === 'store')?.end ?? null

@@ -1,6 +1,7 @@
 /**
- * Appends records that may have delays and belong to several partitions. All are validated before the first is written. A partition's
- * batches are written one after the other, up to the first that fails, so that a client which sends the rest again keeps their order.
+ * Appends records that may have delays and may belong to several partitions. All records are validated before the first
+ * is written. A partition's batches are written sequentially and stop at the first failure, so a client that retries
+ * the rest preserves their order.
  */
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
@@ -9,7 +10,7 @@ import type { NewRecord, Produced } from './new-records.ts'
 import type { Done, Refused } from './outcomes.ts'
 
 export interface AddedRecord extends NewRecord {
-  /** By the key when left out. The records of a call that have no key go to one partition together. */
+  /** If omitted, the key determines the partition. All keyless records of a call go to the same partition. */
   readonly partition?: number | undefined
   /** Queues deliver the record only after this time. */
   readonly delayMs?: number | undefined
@@ -21,7 +22,10 @@ export interface RecordPlace {
 }
 
 export interface AddedRecords {
-  /** Null for a record that is not known to be written. Empty if the call was refused before anything was. */
+  /**
+   * Each record's partition and offset, or null if it is not known to be written. Empty if the call was refused before
+   * any write.
+   */
   readonly places: readonly (RecordPlace | null)[]
   readonly refusal: Refused | null
 }
@@ -32,11 +36,13 @@ interface Producing {
   produce(topic: string, partition: number, records: readonly NewRecord[]): Promise<Done<Produced>>
 }
 
-/** Lengths, deltas, attributes and the count of headers, at their longest. */
+/** Maximum size of a record's lengths, deltas, attributes and header count. */
 const recordOverheadBytes = 40
 const headerOverheadBytes = 10
 
-/** The first batch of each partition has its offsets when this returns. */
+/**
+ * The first batch of each partition is assigned its offsets synchronously, before this function returns its promise.
+ */
 export async function addRecords(
   gateway: Producing,
   topic: Topic,
@@ -75,7 +81,10 @@ export interface DraftBatch {
   bytes: number
 }
 
-/** Cuts the records at `indexes` so that each batch fits the topic. A record that does not fit by itself is a batch of its own. */
+/**
+ * Splits the records at `indexes` into batches that fit the topic's size limit. An oversized record gets a batch of its
+ * own.
+ */
 export function batchesOf(indexes: readonly number[], records: readonly NewRecord[], topic: Topic): DraftBatch[] {
   const bytesMax = recordBytesMax(topic)
   const batches: DraftBatch[] = []
@@ -91,7 +100,7 @@ export function batchesOf(indexes: readonly number[], records: readonly NewRecor
   return batches
 }
 
-/** The most that a record takes in a batch. */
+/** Returns an upper bound on the record's encoded size in a batch. */
 export function sizeOf(record: NewRecord): number {
   return contentBytes(record) + (record.headers?.length ?? 0) * headerOverheadBytes + recordOverheadBytes
 }

@@ -1,6 +1,6 @@
 /**
- * Routing in a cluster: the leader or coordinator is sent the request that a Kafka client would send, also if it is this node. Only reads
- * of a partition that this node leads are served directly.
+ * Gateway routing in a cluster. It sends the leader or coordinator the same request that a Kafka client would, even if
+ * that is this node. Only reads of a partition that this node leads are served directly.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
@@ -33,20 +33,26 @@ export interface ClusterRoutingParts {
   readonly producerIds: ProducerIds
   readonly random: Random
   readonly local: LocalRouting
-  /** False for a node that is down, or of release c701309. */
+  /** Whether the node can serve NearOffset requests. False if it is down or runs release c701309. */
   readonly knowsNearOffsets: (nodeId: NodeId) => boolean
 }
 
-/** A majority that is there has answered by then, and a new leader of Raft is found where there can be one. */
+/**
+ * Timeout of one metadata catch-up. It is long enough for a live majority to respond, and to elect a new Raft leader if
+ * one can be elected.
+ */
 const catchUpMsMax = 900
 const unsureMsMax = 1_900
 const unsureAgainMs = 20
 const quorumWaitMs = 1_000
 const nearOffsetWaitMs = 2_000
-/** How long a leader may take for its answer beyond what it is allowed to wait. */
+/** Time allowed for the leader's fetch response, in addition to the fetch's own maximum wait. */
 const answerMs = 10_000
 
-/** A leader may lack a segment for a while that others have, and then says that its disk does not give it. */
+/**
+ * Errors after which a read is retried. KAFKA_STORAGE_ERROR is included because a leader returns it while it
+ * temporarily lacks a segment that other nodes have.
+ */
 const unreadable: ReadonlySet<KafkaErrorName> = new Set([...leaderMoved, 'KAFKA_STORAGE_ERROR'])
 
 export class ClusterRouting implements Routing {
@@ -70,7 +76,10 @@ export class ClusterRouting implements Routing {
     })
   }
 
-  /** A node that has just started may go by the metadata of its last run, and one without a lease may be replaced. */
+  /**
+   * Requires a ready partition and a lease: a node that has just started may still have the metadata of its previous
+   * run, and a node without a lease may have been replaced as leader.
+   */
   leads(topic: Topic, index: number): boolean {
     const { isLeased, nodeId } = this.#parts.storage
     const partition = topic.partitions[index]
@@ -103,7 +112,10 @@ export class ClusterRouting implements Routing {
     return hasMoved ? this.#readUntilAborted(topic, index, { ...request, waitMs: 0 }) : found
   }
 
-  /** An aborted read resolves with no records at once; its Fetch request at the leader waits to the end. */
+  /**
+   * An aborted read resolves immediately with no records. Its Fetch request still waits at the leader until it times
+   * out.
+   */
   async #readUntilAborted(topic: Topic, index: number, ask: RoutedRead): Promise<Found> {
     const { promise: aborted, resolve } = Promise.withResolvers<Found>()
     const abort = () => resolve(nothingFound('NONE'))
@@ -161,7 +173,7 @@ export class ClusterRouting implements Routing {
     return partitions.map((partition, i) => viewOf(partition, facts[i] ?? null))
   }
 
-  /** After the last reply to a client. */
+  /** Call this after the last reply to a client has been sent. */
   close(): Promise<void> {
     return this.cursors.close()
   }
@@ -170,7 +182,10 @@ export class ClusterRouting implements Routing {
     return coordinatorOf(this.#parts, groupId) === this.#parts.storage.nodeId
   }
 
-  /** In order; null for what this node leads, and where the leader does not answer. */
+  /**
+   * Requests partition facts from the leaders, in the order of `asked`. An entry is null if this node leads the
+   * partition or its leader does not respond.
+   */
   facts(asked: readonly AskedFacts[]): Promise<readonly (LeaderFacts | null)[]> {
     return askFacts({ storage: this.#parts.storage, forwarder: this.forwarder }, asked)
   }

@@ -1,9 +1,10 @@
 /**
- * What doors other than Kafka's ask of the broker: the text protocol, HTTP, a program that has the broker inside. One place,
- * over the same parts and rules as the handlers of Kafka's requests, so that no door knows more or may more than another.
+ * The gateway: the broker's API for clients that do not use the Kafka protocol, namely the text protocol, HTTP and
+ * embedding programs. It shares its dependencies and ACL checks with the Kafka handlers, so every protocol has the same
+ * visibility and permissions.
  *
- * Outcomes are values: NONE, or Kafka's own name of what went wrong with a sentence. A rejection is a broken invariant or a
- * broken disk: the process stops.
+ * Results are values: NONE, or a Kafka error name with a message. A rejected promise means an invariant violation or a
+ * disk failure, and the process stops.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
@@ -38,12 +39,12 @@ import type { Taken, Wanted } from './take-messages.ts'
 import { createTopic, deleteTopic, type NewTopic } from './topics.ts'
 
 export interface DoorParts extends BrokerParts {
-  /** The second name of the client's certificate, for quotas: see `Identity`. */
+  /** The alternative principal name from the client's certificate, used for quotas. See `Identity`. */
   readonly alias?: string | undefined
   readonly compute: Compute
   readonly routing: Routing
   readonly nodeQueues: Pick<NodeQueues, 'serviceFor'>
-  /** Told of what went wrong in a request; the caller gets UNKNOWN_SERVER_ERROR. */
+  /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
 }
@@ -52,43 +53,46 @@ export interface ReadAsk {
   readonly topic: string
   readonly partition: number
   readonly from: Offset
-  /** Of batches as they are stored; at least one comes back, however large. 1 MiB when left out. */
+  /** Limit on the stored size of the batches read. At least one batch is returned, however large. Default: 1 MiB. */
   readonly bytesMax?: number
   readonly recordsMax?: number
-  /** How long to wait when there is nothing yet. 0 when left out. */
+  /** How long to wait if there are no records yet. Default: 0. */
   readonly waitMs?: number
-  /** Records of transactions only when these are committed; up to the first that is open. */
+  /** Reads as `read_committed`: skips aborted transactions and stops at the first open one. */
   readonly isCommitted?: boolean
   readonly signal?: AbortSignal
 }
 
 export interface ReadRecords {
   readonly records: readonly KafkaRecord[]
-  /** Where the next read goes on: behind the last record, or further where there are none. */
+  /** The offset for the next read: after the last returned record, or further if the offsets there have no records. */
   readonly next: Offset
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
 }
 
-/** CORRUPT_MESSAGE says where reading can go on behind what cannot be read; null where nobody knows. */
+/**
+ * With CORRUPT_MESSAGE, `next` is the offset after the unreadable data, where reading can resume. It is null if that
+ * offset is unknown.
+ */
 export type ReadDone = ({ readonly error: 'NONE' } & ReadRecords) | (Refused & { readonly next: Offset | null })
 
-/** Those that hold for all doors together. */
+/** The quotas whose usage is counted across all protocols. */
 export type SharedQuota = Extract<QuotaKey, 'producer_byte_rate' | 'consumer_byte_rate' | 'request_percentage'>
 
 const bytesMaxDefault = 1 << 20
-/** How long a read waits for records that the object store has not given yet. */
+/** How long a read waits for records that are still being fetched from the object store. */
 const lateMsMax = 10_000
 const lateAgainMs = 5
 const registered = { 'tidelog.segment.writer': 'rotate', 'tidelog.segment.records': '1000000' }
-/** Topics whose turn is remembered; beyond that turns begin anew. */
+/** Maximum number of topics whose round-robin position is remembered. At the limit, all positions are reset. */
 const turnsMax = 10_000
 const never = new AbortController().signal
 
 export class Door {
   readonly #parts: DoorParts
   readonly #principal: string
-  /** Of each topic, the partition that got the last records without a key. */
+  /** Round-robin state: for each topic, the partition that received the last keyless records. */
   readonly #turns = new Map<TopicId, number>()
   #queues: Queues | null = null
   #authorizedParts: BrokerParts | null = null
@@ -113,13 +117,16 @@ export class Door {
     return this.#queues
   }
 
-  /** Notes bytes that were sent here or given out, or ms of the event loop, where the client has a quota. */
+  /** Charges bytes produced or consumed, or ms of event loop time, to the client's quota if it has one. */
   charge(quota: SharedQuota, amount: number): void {
     const { quotas = null } = this.#parts
     if (quotas?.isOn === true) quotas.charge(quota, this.#client, amount)
   }
 
-  /** Charges for the event loop what work takes until its first wait; what comes after that is little. */
+  /**
+   * Runs `work` and charges its synchronous part to the request quota. The time after its first `await` is small and is
+   * not counted.
+   */
   timed<T>(work: () => T): T {
     const { clock } = this.#parts
     const beganMs = clock.monotonicMs()
@@ -129,15 +136,16 @@ export class Door {
   }
 
   /**
-   * For how long the client has to wait who used more than his quotas, by whatever door; `charged` are those that his request counts for. Others
-   * may go by the same name, and he need not wait for what they do.
+   * Returns the client's throttle time in ms, based on its usage over all protocols. Only the quotas in `charged`,
+   * which its request counts towards, are considered: other clients may share its name, and it need not wait for their
+   * use of other quotas.
    */
   owedMs(charged: readonly SharedQuota[]): number {
     const { quotas = null } = this.#parts
     return quotas?.isOn === true ? Math.max(...charged.map(quota => quotas.owedMs(quota, this.#client))) : 0
   }
 
-  /** Resolves when he may go on; null: at once. */
+  /** Returns a promise that resolves when the client's throttle time is over, or null if it is not throttled. */
   quiet(charged: readonly SharedQuota[]): Promise<void> | null {
     const waitMs = this.owedMs(charged)
     return waitMs > 0 ? sleep(this.#parts.clock, waitMs) : null
@@ -147,12 +155,12 @@ export class Door {
     return { principal: this.#principal, alias: this.#parts.alias, clientId: '' }
   }
 
-  /** What the principal is told who may not do this; null when he may. */
+  /** Returns the authorization error if the principal lacks the permission, otherwise null. */
   refusal(rule: AccessRule, name: string): Refused | null {
     return this.#parts.access.check(this.#principal, rule, name) ? null : denied(rule, name)
   }
 
-  /** The topic takes requests when this resolves. */
+  /** Creates a topic. It is ready for requests when the promise resolves. */
   createTopic(
     name: string,
     { partitions = -1, configs = {} }: NewTopic = {},
@@ -167,8 +175,9 @@ export class Door {
   }
 
   /**
-   * Makes a topic as `REGISTER` does: one partition, with delays, and in a cluster its writers take turns, in segments that are not too long for
-   * that. What the broker is given goes before.
+   * Creates a topic for the `REGISTER` command: one partition, with delays enabled. In a cluster its writer rotates
+   * among the nodes, and its segments are short enough for that. Static broker configs take precedence over these two
+   * settings.
    */
   registerTopic(name: string): Promise<Done<{ readonly topic: Topic }>> {
     const { storage, configs } = this.#parts
@@ -177,7 +186,7 @@ export class Door {
     return this.createTopic(name, { partitions: 1, configs: { ...Object.fromEntries(wanted), [delayConfig]: 'true' } })
   }
 
-  /** Creates what a queue lacks, and stores the settings of its group that differ. */
+  /** Creates a queue's missing topics, and stores the group configs that differ from `settings`. */
   setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
     return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
   }
@@ -190,7 +199,10 @@ export class Door {
     return this.#attempt(what, () => work(this.#context()))
   }
 
-  /** Refuses the id of a group that is not a share group, and fails if that is unknown. Only who may describe the group is told. */
+  /**
+   * Refuses the id of an existing group that is not a share group, and fails if its type cannot be determined. The
+   * check is skipped if the caller may not describe the group.
+   */
   checkQueueGroup(groupId: string): Promise<Done> {
     return this.#attempt<Done>('checkQueueGroup', async () => {
       if (this.refusal(accessRules.describeGroups, groupId) !== null) return { error: 'NONE' }
@@ -203,7 +215,7 @@ export class Door {
     })
   }
 
-  /** The topic is gone when this resolves, and with it what groups had committed of it. */
+  /** Deletes a topic. When the promise resolves, the topic and all committed offsets for it are gone. */
   deleteTopic(name: string): Promise<Done> {
     return this.#attempt('deleteTopic', async () => {
       const removed = await deleteTopic(this.#context(), name)
@@ -212,25 +224,26 @@ export class Door {
     })
   }
 
-  /** As `topic`, for one that another node may just have made. */
+  /**
+   * Like `topic`, but catches up with the metadata if the topic is unknown, because another node may just have created
+   * it.
+   */
   async find(name: string): Promise<Done<{ readonly topic: Topic }>> {
     return (await this.#refuseUnsure(name)) ?? this.topic(name)
   }
 
-  /** A topic that the principal may see. */
+  /** Looks up a topic that the principal may describe. */
   topic(name: string): Done<{ readonly topic: Topic }> {
     return this.#topic(accessRules.metadata, name)
   }
 
-  /** All that the principal may see, in order of name. */
+  /** Returns all topics that the principal may describe, sorted by name. */
   topics(): readonly Topic[] {
     const { storage, access } = this.#parts
     return storage.topics().filter(({ name }) => access.check(this.#principal, accessRules.metadata, name))
   }
 
-  /**
-   * Where a record with that key belongs, as Kafka's clients choose by default; without one, the topic's partitions in turn.
-   */
+  /** Chooses a record's partition: by key as Kafka's default partitioner does, or round-robin without a key. */
   partitionFor(topic: Topic, key: Buffer | null): number {
     const count = topic.partitions.length
     if (key !== null) return partitionOfKey(key, count)
@@ -241,8 +254,8 @@ export class Door {
   }
 
   /**
-   * Appends records, all or none of them, in one batch; durable when it resolves. They go to one partition: to `partition`, or
-   * with null to where the first record's key belongs. Offsets follow the order of the calls.
+   * Appends the records atomically in one batch. They are durable when the promise resolves. They go to `partition`, or
+   * if that is null, to the partition for the first record's key. Offsets follow the order of the calls.
    */
   produce(topic: string, partition: number | null, records: readonly NewRecord[]): Promise<Done<Produced>> {
     return this.#attempt('produce', async () => {
@@ -263,7 +276,7 @@ export class Door {
 
   /** Appends records to the partitions that they belong to, with their delays; see `add-records.ts`. */
   async addRecords(topic: string, records: readonly AddedRecord[]): Promise<AddedRecords> {
-    // One rule for known and unknown topics, so that a refusal does not show which of them exist.
+    // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
     const find = () => this.#topic(accessRules.produce, topic)
     const found = this.#isKnown(topic)
       ? find()
@@ -272,7 +285,7 @@ export class Door {
     return addRecords(this, found.topic, records, this.#parts.clock.nowMs())
   }
 
-  /** Records from an offset on; when there are none yet, those that come within `waitMs`, or none. */
+  /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */
   read(ask: ReadAsk): Promise<ReadDone> {
     return this.#attempt<ReadDone, { next: null }>(
       'read',
@@ -289,7 +302,7 @@ export class Door {
     )
   }
 
-  /** As `read`, but the batches as they are stored. The caller releases them. */
+  /** Like `read`, but returns the stored batches without decoding them. The caller must release them. */
   readBatches(ask: ReadAsk): Promise<Done<{ readonly found: Found }>> {
     return this.#attempt('read', async () => {
       const allowed = this.readable(ask.topic)
@@ -301,12 +314,12 @@ export class Door {
     })
   }
 
-  /** A topic whose records the principal may read. */
+  /** Looks up a topic that the principal may read. */
   readable(name: string): Done<{ readonly topic: Topic }> {
     return this.#topic(accessRules.fetch, name)
   }
 
-  /** Selects records from batches that `readBatches` gave, off the event loop. */
+  /** Filters the records of batches from `readBatches` in a worker thread. */
   scanRecords(job: ScanJob): Promise<Done<{ readonly scanned: Scanned | ScanRefused }>> {
     return this.#attempt('scanRecords', async () => {
       const refusal = 'this broker does not scan records'
@@ -315,8 +328,8 @@ export class Door {
   }
 
   /**
-   * The offset of the oldest record, the one behind the newest, or that of the first record at or after a time (ms since
-   * 1970); null when no record is that late.
+   * Returns the earliest offset, the end offset, or the offset of the first record at or after a time (ms since 1970).
+   * The offset is null if no record is that recent.
    */
   offsetAt(
     topic: string,
@@ -344,11 +357,14 @@ export class Door {
   ): Promise<FoundOffset> {
     if (typeof at !== 'object') return offsetAt(this.#authorizedContext(), topic, partition, at, isCommitted)
     const near = await this.#parts.routing.offsetNear(topic, partition, at.nearMs)
-    // The exact lookup does as well, and it follows a leader that has moved.
+    // Falls back to the exact lookup, which gives a valid result too and follows a leader change.
     return near ?? offsetAt(this.#authorizedContext(), topic, partition, at.nearMs)
   }
 
-  /** Where a partition begins and ends, if this node leads it; else null, and `marks` asks who does. */
+  /**
+   * Returns the log start offset and high watermark if this node leads the partition. Otherwise returns null; `marks`
+   * gets them from the leader.
+   */
   marksHere(topic: Topic, partition: PartitionStore): Marks | null {
     return this.#parts.routing.leads(topic, partition.index) ? partition : null
   }
@@ -360,17 +376,19 @@ export class Door {
     })
   }
 
-  /** A topic's partitions as their leaders know them, in order. */
+  /** Returns the leaders' views of the partitions, in the given order. */
   views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
     return this.#parts.routing.views(partitions)
   }
 
-  /** The members of the metadata's Raft group, as its leader knows them; null where it does not answer. */
+  /** Returns the members of the metadata quorum as the controller knows them, or null if it does not respond. */
   voters(): Promise<readonly Voter[] | null> {
     return this.#parts.routing.voters()
   }
 
-  /** Where that door of another node is reached, `host:port`; null where it has none, or never said. */
+  /**
+   * Returns the `host:port` of a node's listener named `door`, or null if the node has not advertised such a listener.
+   */
   addressOf(nodeId: NodeId, door: string): string | null {
     const nodes = this.#parts.storage.nodes()
     const node = nodes.find(one => one.nodeId === nodeId)
@@ -378,7 +396,7 @@ export class Door {
     return address === undefined ? null : `${hostSeen(address, 'localhost')}:${address.port}`
   }
 
-  /** What a group has committed of each partition of a topic; null where it has nothing. */
+  /** Returns a group's committed offset for each partition of a topic; null for a partition without one. */
   committed(groupId: string, topic: string): Promise<Done<{ readonly offsets: readonly (Offset | null)[] }>> {
     return this.#attempt('committed', async () => {
       const refusal = this.refusal(accessRules.offsetFetch, groupId)
@@ -390,7 +408,9 @@ export class Door {
     })
   }
 
-  /** Moves a group's place in one partition, as somebody who is no member; durable when it resolves. */
+  /**
+   * Commits a group's offset for one partition without being a member. The offset is durable when the promise resolves.
+   */
   commit(groupId: string, topic: string, partition: number, offset: Offset, metadata = ''): Promise<Done> {
     return this.#attempt('commit', async () => {
       const refusal = this.refusal(accessRules.offsetCommit, groupId)
@@ -405,8 +425,8 @@ export class Door {
   }
 
   /**
-   * The next record of a group, from the node that has its cursors; `settled` says what became of the reply. Null for a node by
-   * itself: there the text door has them.
+   * Takes a group's next record from the node that holds its cursors. The caller reports through `settled` whether the
+   * reply was delivered. Returns null on a standalone broker, where the text service holds the cursors.
    */
   take(groupId: string, topic: Topic, wanted: Wanted): Promise<Taken> | null {
     const { cursors } = this.#parts.routing
@@ -425,7 +445,7 @@ export class Door {
     }
   }
 
-  /** Whether a group has members: then nobody else moves its places. */
+  /** Reports whether a group has members. If it does, only they may commit its offsets. */
   joined(groupId: string): Promise<Done<{ readonly isJoined: boolean }>> {
     return this.#attempt('joined', async () => {
       const refusal = this.refusal(accessRules.describeGroups, groupId)
@@ -437,8 +457,8 @@ export class Door {
   }
 
   /**
-   * Takes every member out of its group, as if it had left: clients join again, and go on at what is committed. For a state that
-   * was put back, to which the positions that they have in mind do not belong.
+   * Removes all members from all groups, as if they had left. The clients rejoin and resume from the committed offsets.
+   * Used after the broker's state was restored, which invalidates the clients' in-memory positions.
    */
   dismissMembers(): Promise<Done> {
     return this.#attempt('dismissMembers', async () => {
@@ -492,7 +512,10 @@ export class Door {
     }
   }
 
-  /** Who comes by this door takes nothing for the end: what the object store has not given yet is waited for, wherever that is read. */
+  /**
+   * Gateway clients treat an empty result as the end of the log. So a read that is empty below the high watermark is
+   * retried until the object store has delivered the records, whichever node reads them.
+   */
   async #find(topic: Topic, partition: PartitionStore, ask: ReadAsk): Promise<Found> {
     const { clock, routing } = this.#parts
     const { from, waitMs = 0, isCommitted = false, signal = never } = ask
@@ -511,7 +534,10 @@ export class Door {
     return this.#parts.storage.topicByName(topic) !== undefined
   }
 
-  /** Whether there is a topic, a node knows only when it has caught up: until then nobody is told that there is none. */
+  /**
+   * A node can be sure that a topic does not exist only after catching up with the metadata. If that fails, this
+   * returns a retriable error instead of "unknown topic".
+   */
   async #refuseUnsure(topic: string): Promise<Refused | null> {
     return (await this.#parts.routing.isSureOf(topic)) ? null : unsure
   }
@@ -539,7 +565,7 @@ export class Door {
     return { error, message: `The topic ${topic.name} has no partition ${index}; it has ${which}.` }
   }
 
-  /** What the handlers know of a request; nothing of it is on a connection. */
+  /** Builds the request context for calling a Kafka handler, with a placeholder connection. */
   #context(parts: BrokerParts = this.#parts): RequestContext {
     const { clock } = this.#parts
     return {
@@ -566,7 +592,7 @@ export class Door {
     return this.#context(this.#authorizedParts)
   }
 
-  /** `more` is what a refusal has besides its error and sentence. */
+  /** Runs `work` and converts exceptions to refusals. `more` holds extra fields for such a refusal. */
   async #attempt<D extends { readonly error: KafkaErrorName }, More extends object = object>(
     what: string,
     work: () => Promise<D>,

@@ -1,4 +1,7 @@
-/** A group as people are shown it. Its coordinator knows; other nodes ask it, and pass on what it says. */
+/**
+ * A group's state for display. The coordinator builds the view; other nodes request it from the coordinator and pass it
+ * on.
+ */
 import type { Offset } from '../../base/ids.ts'
 import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
@@ -25,9 +28,9 @@ import { errorOf, forwardToCoordinator } from './requests.ts'
 
 export interface GroupView {
   readonly described: DescribedGroup
-  /** In order of topic and partition; those of topics that are there. */
+  /** Committed offsets for existing topics, ordered by topic and partition. */
   readonly offsets: readonly GroupOffset[]
-  /** Offsets that there was no room for. */
+  /** Number of offsets omitted because of `offsetsMax`. */
   readonly leftOut: number
 }
 
@@ -39,13 +42,13 @@ export interface GroupOffset {
   readonly end: Offset
   /** Records between the offset and the end. */
   readonly lag: number
-  /** How long ago the first of them was written: 0 where there is none, null where it is not known. */
+  /** Age of the first unconsumed record: 0 if there is none, null if it is unknown. */
   readonly lagSeconds: number | null
 }
 
 export interface GroupSummary {
   readonly error: KafkaErrorName
-  /** Classic if left out. */
+  /** The group type; classic if omitted. */
   readonly type?: string
   readonly members: readonly unknown[]
   readonly state: string
@@ -62,7 +65,7 @@ const request = message({
   body: { groupId: string, offsetsMax: int32, lookUpsMax: int32 },
 })
 
-/** Seconds of -1 are not known. */
+/** A `lagSeconds` of -1 means unknown. */
 const response = message({
   name: 'ViewGroupResponse',
   ...peerTable('viewGroup'),
@@ -99,7 +102,7 @@ const response = message({
 
 export const viewGroupApi = peerApi('ViewGroup', request, response)
 
-/** Null when its coordinator does not answer. */
+/** Requests a group's view from its coordinator. Returns null if the coordinator does not respond. */
 export function viewGroup(
   forwarder: Forwarder,
   deps: Pick<BrokerParts, 'groups' | 'storage'>,
@@ -108,7 +111,7 @@ export function viewGroup(
   return forwardToCoordinator(forwarder, deps, body.groupId, { api: viewGroupApi, body }, whole => [whole])
 }
 
-/** How many members a group has, and its state. */
+/** Returns a group's type, members and state. */
 export async function describeGroup({ parts }: RequestContext, groupId: string): Promise<GroupSummary> {
   if (parts.forwarder === null) return parts.groups.view(groupId)
   const group = await viewGroup(parts.forwarder, parts, { groupId, offsetsMax: 0, lookUpsMax: 0 })

@@ -1,6 +1,6 @@
 /**
- * What people are shown of partitions that other nodes lead: how far they reach is asked of their leaders. Where one does not answer,
- * what this node knows must do.
+ * Fetches the offset ranges and sizes of partitions from their leaders, for display. If a leader does not respond, this
+ * node's own view is used.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
@@ -11,7 +11,7 @@ import { array, int16, int32, int64, message, struct, uuid } from '../../wire/me
 import type { RecordTimes } from '../records/record-times.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
-/** What is told of a partition, whoever leads it. */
+/** The displayed state of a partition, whichever node leads it. */
 export type PartitionView = Pick<
   PartitionStore,
   | 'index'
@@ -29,10 +29,10 @@ export interface LeaderFacts {
   readonly start: Offset
   readonly end: Offset
   readonly bytes: number
-  /** Of the segment that is being written; the time of its newest record is -1 where it has none. */
+  /** Size of the open segment. `newestMs` is the timestamp of its newest record, or -1 if it is empty. */
   readonly openBytes: number
   readonly newestMs: number
-  /** When the record was written that was asked for; -1 if that is not known, `nothingToRead` if there is none. */
+  /** Timestamp of the record requested by `timeOf`: -1 if it is unknown, `nothingToRead` if there is no such record. */
   readonly writtenMs: number
 }
 
@@ -41,7 +41,7 @@ export const nothingToRead = -2
 
 export interface AskedFacts {
   readonly partition: PartitionStore
-  /** The first record at or behind it: when was it written? -1 for none. */
+  /** Requests the timestamp of the first record at or after this offset. -1 requests no timestamp. */
   readonly timeOf: number
 }
 
@@ -50,7 +50,7 @@ const request = message({
   ...peerTable('facts'),
   body: { partitions: array(struct({ topicId: uuid, index: int32, timeOf: int64 })) },
 })
-/** In order; a start of -1 for what is not led there. */
+/** Lists the partitions in request order. `start` is -1 for a partition that the responding node does not lead. */
 const response = message({
   name: 'FactsResponse',
   ...peerTable('facts'),
@@ -75,7 +75,7 @@ export function factsHandler(storage: Storage, times: RecordTimes): Handler {
       const told = []
       for (const { topicId, index, timeOf } of partitions) {
         const partition = storage.topicById(topicId)?.partitions[index]
-        // A leader that is not ready would name an end that is too low.
+        // A leader that is not ready would report an end offset that is too low.
         if (partition?.leader !== storage.nodeId || !partition.isReady) {
           told.push(unknown)
           continue
@@ -99,7 +99,10 @@ export function factsHandler(storage: Storage, times: RecordTimes): Handler {
   })
 }
 
-/** In order; null for what this node leads, and where the leader does not answer. */
+/**
+ * Requests partition facts from the leaders, in the order of `asked`. An entry is null if this node leads the partition
+ * or its leader does not respond.
+ */
 export async function askFacts(
   { storage, forwarder }: { readonly storage: Storage; readonly forwarder: Forwarder },
   asked: readonly AskedFacts[],

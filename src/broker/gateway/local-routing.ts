@@ -13,7 +13,7 @@ import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
 
 export type LocalRoutingParts = Pick<BrokerParts, 'storage' | 'clock' | 'groups' | 'fetchWaits'>
 
-/** How long an append may take; it may become durable later all the same. */
+/** Timeout of an append. An append that times out may still become durable later. */
 const produceWaitMs = 30_000
 const nothingChanged: ReadonlySet<number> = new Set()
 
@@ -52,7 +52,7 @@ export class LocalRouting implements Routing {
     return request.isCommitted ? upToStable(found) : found
   }
 
-  /** As a Fetch request does: no records are held while it waits. */
+  /** Reads, and waits if there are no records. Like a Fetch request, it holds no records while it waits. */
   async #readOrWait(
     partition: PartitionStore,
     { from, bytesMax, waitMs, isCommitted, signal }: RoutedRead,

@@ -10,7 +10,7 @@ const request = message({
   ...peerTable('nearOffset'),
   body: { topicId: uuid, index: int32, timestampMs: int64 },
 })
-/** An offset of -1: no record is that late. */
+/** The offset is -1 if no record is that recent. */
 const response = message({
   name: 'NearOffsetResponse',
   ...peerTable('nearOffset'),

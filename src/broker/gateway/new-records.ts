@@ -5,14 +5,14 @@ export interface NewRecord {
   readonly key?: Buffer | null
   readonly value: Buffer | null
   readonly headers?: readonly (readonly [key: string, value: Buffer | null])[]
-  /** Now when left out. */
+  /** Defaults to the current time. */
   readonly timestampMs?: number
 }
 
 export interface Produced {
   readonly partition: number
-  /** Of the first record; the others follow without a gap. */
+  /** Offset of the first record. The other records have consecutive offsets. */
   readonly baseOffset: Offset
-  /** The time that the topic gave the records; -1 when it keeps theirs. */
+  /** The records' log append time, or -1 if the topic keeps the producer's timestamps. */
   readonly logAppendTimeMs: number
 }

@@ -20,7 +20,7 @@ export interface TopicCommits {
   readonly offsets: readonly { readonly partition: number; readonly offset: number; readonly metadata?: string }[]
 }
 
-/** Also where this node leads: ListOffsets has a quorum confirm that. */
+/** Sends ListOffsets even if this node is the leader, because that handler confirms the leadership with a quorum. */
 export async function offsetAt(
   context: RequestContext,
   topic: Topic,

@@ -21,7 +21,7 @@ export function refuse(error: KafkaErrorName, what: string): Refused {
   return { error: error as Refused['error'], message: sentenceOf(error, what) }
 }
 
-/** What an error means of a topic, partition or group of that name. */
+/** Returns the error message for the topic, partition or group named `what`. */
 export function sentenceOf(error: KafkaErrorName, what: string): string {
   switch (error) {
     case 'UNKNOWN_TOPIC_OR_PARTITION':

@@ -1,6 +1,6 @@
 /**
- * What people and monitors are shown of the broker: topics, groups, how far groups are behind. It only looks, and only at what
- * the principal may see; what it costs is bounded by its caller.
+ * A read-only view of the broker for operators and monitoring: topics, groups and their lag. It shows only what the
+ * principal may describe. The caller passes the limits that bound its cost.
  */
 
 import { noTopicId, type Offset } from '../../base/ids.ts'
@@ -68,7 +68,7 @@ export class Overview {
     return pricesOf(this.#parts.configs.given.get('tidelog.store.prices') ?? amazonsPrices)
   }
 
-  /** In order of name. */
+  /** Returns the topics that the principal may describe, sorted by name. */
   topics(): readonly Topic[] {
     return this.#parts.storage.topics().filter(({ name }) => this.#maySee(name))
   }
@@ -78,25 +78,25 @@ export class Overview {
     return topic ?? null
   }
 
-  /** In order of name. Null without DescribeConfigs on the topic. */
+  /** Returns the topic's configs sorted by name, or null if the principal lacks DESCRIBE_CONFIGS on the topic. */
   configsOf(topic: Topic): ReadonlyMap<string, TopicConfig> | null {
     if (!this.#parts.access.check(this.#principal, accessRules.describeConfigs, topic.name)) return null
     const described = describeTopicConfigs(this.#parts.configs, topic, storageNodeCount(this.#parts.storage))
     return new Map(described.map(({ name, value, source }) => [name, { value, source: sourceNames[source] }]))
   }
 
-  /** As their leaders know them, in order. */
+  /** Returns the leaders' views of the partitions, in the given order. */
   partitions(of: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
     return this.#parts.routing.views(of)
   }
 
-  /** Those that this node coordinates, in order of name; not complete while some are being loaded. */
+  /** Returns the groups that this node coordinates, sorted by name. The list is incomplete while groups are loading. */
   async groups(): Promise<Listed> {
     const { error, groups } = await this.#parts.groups.list()
     return { isComplete: error === 'NONE', groups: this.#seen(groups) }
   }
 
-  /** Those of all nodes. No node reports the groups of the `leaderless` partitions of the offsets topic. */
+  /** Returns the groups of all nodes. Groups in the `leaderless` partitions of the offsets topic are missing. */
   async allGroups(): Promise<Listed & { readonly leaderless: readonly number[] }> {
     const before = this.#leaderless()
     const { isComplete, groups } = await this.#groupsOfNodes()
@@ -128,7 +128,10 @@ export class Overview {
     return { isComplete, groups: this.#seen([...all.values()]) }
   }
 
-  /** What is wrong with the queues of all nodes that respond. Below the feature level of queues, other nodes may not know the request. */
+  /**
+   * Returns the queue problems of all nodes that respond. Returns none below the feature level of queues, because other
+   * nodes may not support the request.
+   */
   async queueNotes(): Promise<readonly ClusterNote[]> {
     const { forwarder, storage, nodeQueues } = this.#parts
     if (!groupConfigsOf(storage).hasLevel) return []
@@ -147,7 +150,9 @@ export class Overview {
     return seen.sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
   }
 
-  /** Null: there is no such group. */
+  /**
+   * Returns a group's view from its coordinator. Null if the group does not exist or the principal may not describe it.
+   */
   async group(groupId: string, bounds: GroupBounds): Promise<GroupView | 'LOADING' | null> {
     if (!this.#maySeeGroup(groupId)) return null
     const { cluster } = this.#parts
@@ -162,7 +167,7 @@ export class Overview {
     return { ...view, offsets }
   }
 
-  /** Of a group that this node coordinates. */
+  /** Returns the view of a group that this node coordinates. */
   async groupHere(groupId: string, bounds: GroupBounds): Promise<GroupView | 'LOADING' | null> {
     const described = await this.#parts.groups.view(groupId)
     if (described.error === 'GROUP_ID_NOT_FOUND') return null
@@ -177,7 +182,7 @@ export class Overview {
     return { described, offsets, leftOut: committed.total - committed.offsets.length }
   }
 
-  /** Null: the partition is gone, or is another that was made under its name. */
+  /** Pairs a committed offset with its partition. Returns null if the topic was deleted or recreated. */
   #placed(committed: Committed): Placed | null {
     const { topic, partition, value } = committed
     const store = this.#parts.storage.topicByName(topic)?.partitions[partition]
@@ -185,7 +190,10 @@ export class Overview {
     return isSame ? { committed, store } : null
   }
 
-  /** Of partitions that other nodes lead; times that are known already are not asked for. */
+  /**
+   * Requests the facts of partitions that other nodes lead. Record timestamps that are already cached are not
+   * requested.
+   */
   async #factsOf(placed: readonly Placed[], lookUps: LookUps): Promise<readonly (LeaderFacts | null)[]> {
     const { cluster, storage } = this.#parts
     if (cluster === null) return []
@@ -211,7 +219,7 @@ export class Overview {
     const { offset, metadata } = value
     const view = viewOf(store, facts)
     const { highWatermark: end, logStartOffset } = view
-    // Records that were deleted before they were read are not read any more, but counted by Kafka's own tools as well.
+    // As in Kafka's tools, the lag includes records that were deleted before the group read them.
     const lag = lagIn(view, offset, 'withDeleted')
     const first = Math.max(offset, logStartOffset) as Offset
     const writtenMs = first >= end ? noNextRecord : await this.#times.of(store, first, view, lookUps)
@@ -232,7 +240,7 @@ export class Overview {
   }
 }
 
-/** For nodes that are asked about a group of this one. */
+/** Handles other nodes' requests for a group that this node coordinates. */
 export function viewGroupHandler(overview: Overview): Handler {
   const nothing = { state: 'Dead', protocolType: '', protocol: '', members: [], offsets: [], leftOut: 0 }
   return handler({
@@ -258,7 +266,7 @@ interface Listed {
   readonly groups: readonly ListedGroup[]
 }
 
-/** For other nodes to answer. */
+/** Timeout of requests to other nodes. */
 const waitMs = 1_500
 
 const sourceNames = { 1: 'topic', 2: 'broker', 3: 'broker', 4: 'broker', 5: 'default' } as const satisfies Record<

@@ -45,7 +45,10 @@ export async function countQueue(gateway: Door, groupId: string, topic: string):
   }
 }
 
-/** By topic, for `/api/v1` and the command line. A topic's sums are null unless all its partitions have counts. */
+/**
+ * Groups the counts by topic, for `/api/v1` and the command line. A topic's sums are null unless all its partitions
+ * have counts.
+ */
 export function shownQueues(described: readonly QueueDescription[]): ShownQueue[] {
   return Array.from(
     Map.groupBy(described, ({ topic }) => topic),
@@ -79,7 +82,10 @@ function totalsOf(all: readonly QueueCounts[]): QueueTotals {
   }
 }
 
-/** In a cluster that has never used a queue, every record is ready. Asking must not raise its feature level. */
+/**
+ * Counts every record as ready, for a cluster that has never used a queue. A query must not raise the cluster's feature
+ * level.
+ */
 async function countRecords(gateway: Door, name: string): Promise<Counted> {
   const found = gateway.topic(name)
   if (found.error !== 'NONE') return found

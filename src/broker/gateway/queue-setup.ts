@@ -17,7 +17,7 @@ import type { Done, Refused } from './outcomes.ts'
 import { handleHere } from './requests.ts'
 import type { NewTopic } from './topics.ts'
 
-/** As a client gave them, unchecked. */
+/** Queue settings as supplied by a client, not yet validated. */
 export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions', unknown>>>
 
 /** The gateway's operations that the setup needs. */
@@ -94,14 +94,17 @@ function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: stri
   return [...wanted, ...copying].filter(([name, value]) => !maySee || overrides.get(name) !== value)
 }
 
-/** A worker needs no ACL for a dead-letter topic that its group has already. */
+/** Sets up the dead-letter topic. A worker needs no ACL for it if the group is already configured with that topic. */
 async function setUpDeadLetters(gateway: Gateway, context: RequestContext, name: string, changes: Configs) {
   const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig)
   const isKnown = changes.every(([config]) => config !== configNames.deadLetters)
   return isKnown && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
 }
 
-/** `flag` is enabled unless the topic sets it itself: an operator's `false` stays. */
+/**
+ * Creates the topic if it is missing, and enables the config `flag` unless the topic overrides it. An operator's
+ * explicit `false` is kept.
+ */
 async function setUpTopic(
   gateway: Gateway,
   context: RequestContext,
@@ -113,7 +116,8 @@ async function setUpTopic(
   if (found.error !== 'NONE') return found
   if (found.topic.configs.has(flag)) return null
   const refusal = await setConfigs(context, resourceTypes.topic, name, [[flag, 'true']], false)
-  // The queue works without delays, and a job with one is refused with the name of the config.
+  // A client that may not enable delays can still use the queue. A delayed job is then refused with a message that
+  // names the config.
   return flag === delayConfig && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
 }
 

@@ -1,4 +1,6 @@
-/** What one of Kafka's errors means to a client of a queue that does not use Kafka's protocol: above all, whether to try again. */
+/**
+ * Classifies Kafka errors for queue clients that do not use the Kafka protocol, mainly by whether they should retry.
+ */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export type RefusalKind = 'invalid' | 'denied' | 'unknownTopic' | 'tooLarge' | 'lockLost' | 'unavailable' | 'failed'

@@ -18,10 +18,10 @@ import { type Done, denied, type Refused, unknownTopic } from './outcomes.ts'
 export const timeoutMs = 30_000
 export const done = { error: 'NONE' } as const
 
-/** A topic as the caller saw it. The id tells it from a later topic of the same name. */
+/** A topic as the caller saw it. The id distinguishes it from a later topic with the same name. */
 export interface SeenTopic {
   readonly name: string
-  /** Left out by a caller that means whichever topic has the name. */
+  /** If omitted, any topic with that name matches. */
   readonly id?: string | undefined
 }
 
@@ -44,7 +44,10 @@ export async function handleHere<A extends Api>(context: RequestContext, { api, 
   return (await handler.handle(body, { ...context, version: api.request.versions[1] })) as Draft<A['response']>
 }
 
-/** Null if the coordinator does not respond; the request may have been carried out all the same. */
+/**
+ * Sends the request to the group's coordinator. Returns null if the coordinator does not respond; the request may still
+ * have been executed.
+ */
 export function askCoordinator<A extends Api>(
   context: RequestContext,
   groupId: string,
@@ -70,7 +73,7 @@ export function forwardToCoordinator<A extends Api>(
   return forward(forwarder, request, () => coordinatorOf(deps, groupId), hasMoved)
 }
 
-/** One request to each leader. The result has the partitions of the leaders that responded. */
+/** Sends one request to each leader. The result contains only the partitions whose leaders responded. */
 export async function askLeaders<A extends Api, Result extends Coded & { readonly partitionIndex: number }>(
   context: RequestContext,
   partitions: readonly PartitionStore[],
@@ -113,12 +116,15 @@ export function leaderOf(storage: Storage, topicId: TopicId, index: number): Nod
   return storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
 }
 
-/** Where there is no topic of offsets yet, this node has it made. */
+/** If the offsets topic does not exist yet, returns this node, whose handler then creates it. */
 export function coordinatorOf({ groups, storage }: CoordinatorDeps, groupId: string): NodeId {
   return groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId
 }
 
-/** A change is judged by current metadata: another node may just have acknowledged one that contradicts it. */
+/**
+ * Catches up with the metadata, and returns a refusal if that fails. Changes must be validated against current
+ * metadata, because another node may just have acknowledged a conflicting change.
+ */
 export async function refuseStale({ parts }: RequestContext): Promise<Refused | null> {
   if (await parts.storage.catchUp()) return null
   return { error: 'REQUEST_TIMED_OUT', message: 'No majority of the nodes responds. Nothing was changed.' }
@@ -137,7 +143,7 @@ export function refusalOf({ parts, principal }: RequestContext, rule: AccessRule
   return parts.access.check(principal, rule, name) ? null : denied(rule, name)
 }
 
-/** What the caller based its change on is no longer true. */
+/** The refusal for a change that is based on state which has since changed. */
 export const outdated = (message: string): Refused => ({ error: 'INVALID_UPDATE_VERSION', message })
 
 export const errorOf = ({ errorCode = kafkaErrors.NONE }: Coded): KafkaErrorName => kafkaErrorName(errorCode)
@@ -150,7 +156,7 @@ const sentences: Partial<Readonly<Record<KafkaErrorName, string>>> = {
   GROUP_ID_NOT_FOUND: 'There is no such group.',
 }
 
-/** Without a result, the node that had to carry the request out did not respond. */
+/** Converts a handler's result to an outcome. An undefined result means that the responsible node did not respond. */
 export function outcomeOf(result: Coded | undefined): Done {
   const error = result === undefined ? 'REQUEST_TIMED_OUT' : errorOf(result)
   if (error === 'NONE') return done

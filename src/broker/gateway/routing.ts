@@ -12,11 +12,14 @@ import type { PartitionView } from './leader-offsets.ts'
 import type { TakeClient } from './take-client.ts'
 
 export interface Routing {
-  /** Whether this node leads the partition, and what it knows of its offsets is current. */
+  /** Whether this node leads the partition and its view of the offsets is current. */
   leads(topic: Topic, index: number): boolean
-  /** Whether this node's metadata can be trusted to say if the topic exists; false after a bounded wait for a majority. */
+  /**
+   * Whether this node's metadata is current enough to say if the topic exists. Returns false if no majority responds
+   * within a time limit.
+   */
   isSureOf(topicName: string): Promise<boolean>
-  /** In one batch. Offsets follow the order of the calls. */
+  /** Appends the records in one batch. Offsets follow the order of the calls. */
   append(
     topic: Topic,
     partition: PartitionStore,
@@ -26,7 +29,7 @@ export interface Routing {
   read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<Found>
   /** `PartitionStore.offsetNearTime` at the leader; null if the leader cannot be asked for it. */
   offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null>
-  /** As their leaders know them, in order. */
+  /** Returns the leaders' views of the partitions, in the given order. */
   views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]>
   /** The metadata quorum as the controller knows it; null if the controller does not respond. */
   voters(): Promise<readonly Voter[] | null>
@@ -50,11 +53,11 @@ export type OffsetQuery = 'earliest' | 'latest' | number | { readonly nearMs: nu
 
 export interface FoundOffset {
   readonly error: KafkaErrorName
-  /** Null if no record is that late. */
+  /** Null if no record is at or after the requested time. */
   readonly offset: Offset | null
 }
 
-/** A member of Raft's group; -1 where nothing is known. */
+/** A member of the metadata quorum. Unknown values are -1. */
 export type Voter = Pick<QuorumMember, 'nodeId' | 'logEndOffset' | 'lastFetchMs'>
 
 export type Marks = Pick<PartitionStore, 'logStartOffset' | 'highWatermark'>

@@ -38,7 +38,7 @@ function asAdmin<T>(gateway: Door, rule: AccessRule, work: (context: RequestCont
   })
 }
 
-/** In order of name. */
+/** Lists the users, sorted by name. */
 export function listUsers(gateway: Door): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
   return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ parts: { storage, acls } }) => {
     const users = [...storage.security.state.users].map(([name, { credentials }]) => ({
@@ -58,7 +58,7 @@ export function setPassword(
 ): Promise<Done> {
   return asAdmin(gateway, accessRules.alterUserScramCredentials, async context => {
     const upsertions = []
-    // One at a time: hashing takes a thread that syncs need, too.
+    // Hash sequentially, because hashing occupies a pool thread that disk syncs also need.
     for (const mechanism of scramMechanisms) {
       const how = { salt: random.bytes(saltBytes), iterations: iterationsOfNew }
       const saltedPassword = await saltPassword(mechanism, password, how)
@@ -88,7 +88,7 @@ async function alterUser(body: AlterUserScramCredentialsRequest, context: Reques
 
 const unknownUser = (name: string): Refused => ({ error: 'RESOURCE_NOT_FOUND', message: `There is no user ${name}.` })
 
-/** In the order in which they were created. */
+/** Lists the ACLs in order of creation. */
 export function listAcls(
   gateway: Door,
 ): Promise<Done<{ readonly acls: readonly Acl[]; readonly isOn: boolean; readonly isOpenWithoutAcls: boolean }>> {
@@ -100,7 +100,7 @@ export function listAcls(
   }))
 }
 
-/** All or none. */
+/** Adds all the ACLs, or none of them. */
 export function addAcls(gateway: Door, acls: readonly Acl[]): Promise<Done> {
   return asAdmin(gateway, accessRules.createAcls, async context => {
     const invalid = acls.map(whyNoAcl).find(why => why !== null)
@@ -115,7 +115,7 @@ export function addAcls(gateway: Door, acls: readonly Acl[]): Promise<Done> {
   })
 }
 
-/** Counts those that existed. */
+/** Removes the ACLs and returns how many of them existed. */
 export function removeAcls(gateway: Door, acls: readonly Acl[]): Promise<Done<{ readonly count: number }>> {
   return asAdmin(gateway, accessRules.deleteAcls, async context => {
     const filters = acls.map(acl => ({

@@ -1,10 +1,11 @@
 /**
- * Appends for doors that do not speak Kafka's protocol, in a cluster: the leader may be another node, or become one while a record
- * is on its way. So this node is an idempotent producer in their name: a batch that is sent again, to the same leader or the next, is
- * in the log once.
+ * Appends records for gateway clients in a cluster. The leader may be another node, and may change while a batch is in
+ * flight. This node therefore acts as an idempotent producer on the clients' behalf: a batch that is resent, to the
+ * same leader or the next, is written only once.
  *
- * Each partition has a lane with a producer id of its own and one batch under way; what is asked for meanwhile rides in the next.
- * After an outcome that nobody knows the lane begins anew with another id: nothing is sent again under the old one.
+ * Each partition has a lane with its own producer id and one batch in flight. Appends that arrive meanwhile are
+ * combined into the next batch. After an unknown outcome the lane switches to a new producer id, and resends nothing
+ * under the old one.
  */
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -43,27 +44,30 @@ interface Lane {
   isRunning: boolean
 }
 
-/** At these bounds an append is refused at once. */
+/** Limits on queued appends. Beyond them an append is refused immediately. */
 const asksMax = 10_000
 const waitingBytesMax = 64 << 20
 const lanesMax = 10_000
-/** What rides together; a single ask may be larger. */
+/** Limits of a batch that combines several appends. A single append may be larger. */
 const batchBytesMax = 256 * 1024
 const batchRecordsMax = 10_000
 const recordOverheadBytes = 40
 const waitMs = 30_000
-/** As long as a leader is looked for. */
+/** Timeout for obtaining a producer id. It equals the time allowed for finding a leader. */
 const idMsMax = 1_900
 const sequenceCount = 2 ** 31
 
-/** Something is wrong with a record, or with the size: others that rode along may be good. */
+/**
+ * Errors caused by one record or by the batch size. The other appends in a combined batch may be valid, so each is
+ * retried alone.
+ */
 const faultsOfOne: ReadonlySet<KafkaErrorName> = new Set([
   'INVALID_RECORD',
   'INVALID_TIMESTAMP',
   'MESSAGE_TOO_LARGE',
   'RECORD_LIST_TOO_LARGE',
 ])
-/** The leader has forgotten this producer, or never knew where it was. */
+/** Errors which mean that the leader has lost this producer's sequence state, or never had it. */
 const lostProducer: ReadonlySet<KafkaErrorName> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_PRODUCER_EPOCH'])
 const nobody = -1 as NodeId
 
@@ -83,7 +87,7 @@ const leaderless: AppendOutcome = {
 
 export class SequencedAppends {
   readonly #parts: SequencedAppendsParts
-  /** The one that was used longest ago first. */
+  /** Lanes by topic and partition, least recently used first. */
   readonly #lanes = new Map<string, Lane>()
   #waitingBytes = 0
 
@@ -91,7 +95,7 @@ export class SequencedAppends {
     this.#parts = parts
   }
 
-  /** All of the records or none, in one batch; their place follows the order of the calls. */
+  /** Appends the records atomically in one batch. Offsets follow the order of the calls. */
   append(topic: Topic, index: number, records: readonly RecordDraft[]): Promise<AppendOutcome> {
     const lane = this.#lane(topic.id, index)
     const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0)
@@ -121,7 +125,7 @@ export class SequencedAppends {
 
   async #run(lane: Lane): Promise<void> {
     lane.isRunning = true
-    // What is asked for in the same turn rides together.
+    // Yield once, so that appends made in the same synchronous run share a batch.
     await null
     while (lane.asks.length > 0) {
       const asks = this.#takeSome(lane)
@@ -176,11 +180,12 @@ export class SequencedAppends {
     if (error === 'NONE') lane.producer.sequence = (lane.producer.sequence + records.length) % sequenceCount
     else if (!faultsOfOne.has(error)) lane.producer = null
     if (!lostProducer.has(error)) return outcome
-    // Sent once and refused, it is nowhere. Sent more often, it may have been written and forgotten.
+    // A batch that was sent once and refused is not in the log, so it can be resent. After several attempts, the leader
+    // may have written it and then lost the producer state.
     return attempts === 1 && !isFresh ? this.#send(lane, records) : timedOutAppend
   }
 
-  /** Null where the cluster gives out no ids: then it could not take records either. */
+  /** Returns null if the cluster cannot allocate a producer id, in which case it could not accept records either. */
   async #newProducer(): Promise<Lane['producer']> {
     const { clock, producerIds } = this.#parts
     try {
@@ -205,7 +210,7 @@ export class SequencedAppends {
     let attempts = 0
     const answer = await forwarder.ask({
       api: apis.produce,
-      // Made anew each time: what a leader was given is its own.
+      // Build a new batch for each attempt, because the leader takes ownership of the bytes that it receives.
       body: () => {
         attempts++
         const batch = buildBatch(records, { producerId: id, producerEpoch: 0, baseSequence: sequence })

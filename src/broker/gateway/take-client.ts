@@ -1,6 +1,6 @@
 /**
- * Takes records for `GET` and `SKIP` in a cluster, from the node that coordinates the group, and tells it afterwards what became of
- * the replies: as long as it is up, and holds the records for that.
+ * Takes records for `GET` and `SKIP` from the group's coordinator in a cluster, and afterwards reports whether each
+ * reply reached the client. The report is retried for as long as the coordinator is up and still holds the record.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -14,7 +14,7 @@ import { outcomeKinds, settleApi, type Taken, takeApi, type Wanted, wantedKinds 
 
 export interface TakeClientParts {
   readonly nodeId: NodeId
-  /** Of this process, and of no other of this node. */
+  /** A random id that distinguishes this process from other runs of the same node. */
   readonly boot: number
   readonly incarnation: () => number
   readonly clock: Clock
@@ -29,20 +29,23 @@ interface Settled {
 }
 
 const waitMs = 30_000
-/** Longer than a record is held (`broker/text/take-server.ts`) there is no use in telling. */
+/**
+ * How long a report is retried. After this time the coordinator no longer holds the record
+ * (`broker/text/take-server.ts`).
+ */
 const tellMsMax = 60_000
-/** Who is told answers at once: what takes longer is lost, and said again. */
+/** Timeout of a report. The coordinator responds immediately, so a slower request is considered lost and is resent. */
 const toldMs = 500
-/** How long the last words of this process may take; after that the records come back by themselves. */
+/** How long `close` waits for the final reports. Unreported records are later released automatically. */
 const closeMsMax = 2_000
-/** Told in one request; and kept for one node: beyond that it is not told. */
+/** Maximum number of reports per request. Beyond `waitingMax` queued reports for one node, new ones are dropped. */
 const settledMax = 1_000
 const waitingMax = 100_000
 
 export class TakeClient {
   readonly #parts: TakeClientParts
   #number = 0
-  /** To be told, by node; there as long as somebody tells it. */
+  /** Queued reports by coordinator node. An entry exists while `#tell` is running for that node. */
   readonly #settled = new Map<NodeId, Settled[]>()
   readonly #telling = new Set<Promise<void>>()
 
@@ -57,7 +60,8 @@ export class TakeClient {
     const answer = await forwarder.ask({
       api: takeApi,
       body: to => {
-        // Who was asked before may have given something out, of which nobody heard: the next coordinator waits for word of it.
+        // The previous coordinator may have handed out a record in a response that was lost. Report it as not sent,
+        // because the next coordinator waits for that outcome.
         if (asked !== null && asked !== to) {
           this.#settle(asked, number, false)
           number = ++this.#number
@@ -93,7 +97,7 @@ export class TakeClient {
     }
   }
 
-  /** Resolves when all coordinators know what became of the replies so far, or that took too long. */
+  /** Resolves when all pending reports have reached their coordinators, or after `closeMsMax`. */
   async close(): Promise<void> {
     await within(this.#parts.clock, closeMsMax, Promise.all(this.#telling))
   }

@@ -1,6 +1,6 @@
 /**
- * What nodes say to each other about `GET` and `SKIP`: whoever coordinates a group has its cursors, and gives out records to the
- * text doors of all nodes.
+ * Messages between nodes for `GET` and `SKIP`. A group's coordinator holds its cursors, and hands out records to the
+ * text listeners of all nodes.
  */
 
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
@@ -19,13 +19,19 @@ import {
 } from '../../wire/messages/schema.ts'
 import type { Refused } from './outcomes.ts'
 
-/** A node and its boot, and the number that it gave the take: asked for again, the same record comes. */
+/**
+ * Identifies the requesting node and process. Together with `number` it identifies a take, so a retry gets the same
+ * record.
+ */
 const taker = { nodeId: int32, boot: int64 }
 
 const takeRequest = message({
   name: 'TakeRequest',
   ...peerTable('take'),
-  /** The incarnation: when the cluster knows a later one, nobody will say what became of the reply. */
+  /**
+   * `incarnation` lets the coordinator detect a restart of the requesting node, after which the reply's outcome will
+   * never be reported.
+   */
   body: { ...taker, incarnation: int64, number: int64, groupId: string, topicId: uuid, wanted: int8 },
 })
 
@@ -34,16 +40,16 @@ const takeResponse = message({
   ...peerTable('take'),
   body: {
     errorCode: int16,
-    /** Why there is no text, or what the error means. */
+    /** Explains the error, or why the record is not text. */
     message: string,
-    /** Who has it until it is settled. */
+    /** The node that holds the record until the take is settled. */
     nodeId: int32,
     outcome: int8,
     text: nullableBytes,
   },
 })
 
-/** What became of replies. */
+/** Reports whether the replies for earlier takes were sent to the clients. */
 const settleRequest = message({
   name: 'SettleRequest',
   ...peerTable('settle'),
@@ -53,8 +59,8 @@ const settleRequest = message({
 const settleResponse = message({ name: 'SettleResponse', ...peerTable('settle'), body: { errorCode: int16 } })
 
 /**
- * A new coordinator asks for the places of its predecessors, who give nothing out of that partition's groups from then on; and says when
- * it has begun with them.
+ * A new coordinator requests the cursor positions of its predecessors. From then on they hand out no records for the
+ * groups of that offsets partition. With `hasBegun`, the new coordinator confirms that it has taken the positions over.
  */
 const leaveRequest = message({
   name: 'LeaveRequest',
@@ -62,7 +68,7 @@ const leaveRequest = message({
   body: { groupId: string, topicId: uuid, partition: int32, epoch: int32, hasBegun: bool },
 })
 
-/** -1 for an offset that there is not. */
+/** An absent offset is encoded as -1. */
 const leaveResponse = message({
   name: 'LeaveResponse',
   ...peerTable('leave'),
@@ -76,19 +82,22 @@ export const takeApi = peerApi('Take', takeRequest, takeResponse)
 export const settleApi = peerApi('Settle', settleRequest, settleResponse)
 export const leaveApi = peerApi('Leave', leaveRequest, leaveResponse)
 
-/** As their places in this list. */
+/** On the wire, a kind is encoded as its index in these lists. */
 export const wantedKinds = ['text', 'no text', 'nothing'] as const
 export const outcomeKinds = ['refused', 'text', 'passed', 'nothing', 'no text', 'good'] as const
 
-/** `GET` wants a record that is text, `SKIP` one that is not; nothing, a node that stops: that the next coordinator begins. */
+/**
+ * `GET` wants a record that is text, and `SKIP` one that is not. A stopping node sends 'nothing' to make the next
+ * coordinator take over.
+ */
 export type Wanted = 'text' | 'no text' | 'nothing'
 
 export type Taken =
   | { readonly is: 'text'; readonly text: string; readonly settled: (isSent: boolean) => void }
   | { readonly is: 'passed'; readonly settled: (isSent: boolean) => void }
   | { readonly is: 'nothing' }
-  /** For `GET`: it stays where it is until it is skipped. */
+  /** For `GET`: the next record is not text. It stays at the cursor until it is skipped. */
   | { readonly is: 'no text'; readonly why: string }
-  /** For `SKIP`: the next `GET` gives it out. */
+  /** For `SKIP`: the next record is valid text and was not skipped. The next `GET` returns it. */
   | { readonly is: 'good' }
   | { readonly is: 'refused'; readonly refusal: Refused }

@@ -9,14 +9,14 @@ import type { Done } from './outcomes.ts'
 import { type Coded, done, handleHere, outcomeOf, timeoutMs } from './requests.ts'
 
 export interface NewTopic {
-  /** The broker's default when left out, as with the configs. */
+  /** If omitted, the broker's default applies, as it does for omitted configs. */
   readonly partitions?: number
   readonly configs?: Readonly<Record<string, string>>
 }
 
 export interface AskedTopic {
   readonly name: string
-  /** The broker's defaults when left out. */
+  /** If omitted, the broker's default applies, as for `replicationFactor`. */
   readonly partitions?: number | undefined
   readonly replicationFactor?: number | undefined
   readonly configs: readonly { readonly name: string; readonly value: string }[]

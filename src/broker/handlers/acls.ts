@@ -1,6 +1,6 @@
 /**
- * DescribeAcls, CreateAcls and DeleteAcls. Where no rules hold they are refused with the error and the words of an Apache Kafka without
- * an authorizer, which tools are prepared for.
+ * DescribeAcls, CreateAcls and DeleteAcls. While ACLs are not enforced, these requests get the same error and message
+ * as from Apache Kafka without an authorizer, which tools expect.
  */
 import {
   type Acl,
@@ -157,7 +157,10 @@ function whyNoFilter({ resourceType, patternType, operation, permission }: AclFi
 
 const nameCharsMax = 32_767
 
-/** What is wrong with a rule, mostly in Apache Kafka's words; null when nothing is. One that can never hold is no mistake. */
+/**
+ * Validates an ACL. Returns the error message, mostly in Apache Kafka's wording, or null if it is valid. An ACL that
+ * can never match is still valid.
+ */
 export function whyNoAcl(acl: Acl): string | null {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   if (!isOneOf(resourceTypes, resourceType)) return 'Invalid resourceType'

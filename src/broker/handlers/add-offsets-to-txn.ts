@@ -1,6 +1,6 @@
 /**
- * AddOffsetsToTxn: a transaction is about to commit offsets of a group, which lie in one partition of `__consumer_offsets`: that becomes one
- * of the transaction's.
+ * AddOffsetsToTxn: a transaction is about to commit a group's offsets, so the group's partition of `__consumer_offsets`
+ * is added to the transaction.
  */
 
 import { offsetsTopicName } from '../../config/topic-names.ts'

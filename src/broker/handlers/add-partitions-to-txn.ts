@@ -1,8 +1,9 @@
 /**
- * AddPartitionsToTxn: what a transaction is about to write to. All of a transaction's partitions or none: where one does not exist, the
- * others are not attempted.
+ * AddPartitionsToTxn: registers the partitions that a transaction is about to write to. Either all are added or none:
+ * if one does not exist, the others get OPERATION_NOT_ATTEMPTED.
  *
- * 4+ takes many transactions and may only ask whether partitions belong to them. Kafka means it for brokers; some clients send it too.
+ * Version 4+ takes several transactions, and can merely verify that partitions belong to them. Kafka intends it for
+ * brokers, but some clients send it too.
  */
 
 import { isInternalTopic } from '../../config/topic-names.ts'
@@ -35,7 +36,7 @@ export const addPartitionsToTxn = handler({
       }
       return { resultsByTopicV3AndBelow: resultsOf(v3AndBelowTopics, await add(asked, v3AndBelowTopics, context)) }
     }
-    // Only nodes ask for several transactions at once.
+    // Version 4+ is meant for brokers, so it requires CLUSTER_ACTION.
     const { refusal } = accessRules.writeTxnMarkers
     if (!context.parts.access.check(context.principal, accessRules.writeTxnMarkers, clusterResource)) {
       return { errorCode: kafkaErrors[refusal], resultsByTransaction: [] }
@@ -71,7 +72,8 @@ async function add(
   if (transactionalId === '') return () => 'INVALID_REQUEST'
   const rule = accessRules.endTxn
   if (!parts.access.check(principal, rule, transactionalId)) return () => rule.refusal
-  // What a node asks for its client has been looked at there, and may be the groups' own topic.
+  // Skip the topic checks for another node's request: that node has authorized its client, and it may add
+  // `__consumer_offsets`.
   const isPeer = connection === peerConnection
   const refusals = new Map<string, KafkaErrorName>()
   const partitions = topics.flatMap(({ name, partitions: indexes }) =>

@@ -1,6 +1,7 @@
 /**
- * AlterConfigs: what is given takes the place of all configs of a topic, or all dynamic ones of a broker; what is not named falls back to its default. (Two
- * clients that read, change and write back undo each other's changes: IncrementalAlterConfigs is for that.)
+ * AlterConfigs: replaces all configs of a topic, or all dynamic configs of a broker. Configs that are not listed revert
+ * to their defaults. Two clients that read, modify and write back can undo each other's changes;
+ * IncrementalAlterConfigs avoids that.
  */
 
 import { apis } from '../../wire/api-keys.ts'

@@ -1,8 +1,9 @@
 /**
- * AlterPartitionReassignments: moves partitions to other nodes, or stops moving them. Answered when the cluster has taken it on:
- * copies follow by themselves, and ListPartitionReassignments tells which are under way.
+ * AlterPartitionReassignments: starts or cancels the reassignment of partitions. The response is sent once the cluster
+ * has accepted the change. Replicas move in the background, and ListPartitionReassignments shows the reassignments in
+ * progress.
  *
- * 1+ says whether the number of replicas may change with it.
+ * In version 1+ the request states whether the replication factor may change.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
@@ -81,7 +82,7 @@ const timedOut: ChangeOutcome = {
   message: 'The reassignment timed out; it may still be applied.',
 }
 
-/** Null: the cluster has to be asked. */
+/** Returns the outcome if it can be decided locally, or null if the reassignment must be submitted to the cluster. */
 function outcomeAtOnce(
   { partitionIndex, replicas }: AskedPartition,
   topic: Topic | undefined,
@@ -106,7 +107,7 @@ function outcomeAtOnce(
   return isPresent ? done : null
 }
 
-/** Those that stay when all that moves has moved. */
+/** Returns the replicas that remain once the current reassignment completes. */
 function wantedReplicas({ replicas, move }: PartitionStore): readonly number[] {
   return replicas.filter(id => move?.removing.includes(id) !== true)
 }

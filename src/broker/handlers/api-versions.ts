@@ -1,8 +1,10 @@
 /**
- * ApiVersions: what this broker speaks, and nothing that it does not. Any request may come first; most clients ask this one.
+ * ApiVersions: lists exactly the APIs and versions that this broker supports. It need not be a connection's first
+ * request, though most clients send it first.
  *
- * 3+ says what software the client is, which must look like a name and a version, and is told the features of the broker; before 4, some
- * clients cannot read of one whose lowest level is 0.
+ * In version 3+ the client states its software name and version, which must be well-formed, and the response lists the
+ * broker's features. Below version 4, features with a minimum level of 0 are omitted, because some clients cannot parse
+ * them.
  */
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -42,8 +44,8 @@ export const apiVersions = handler({
 })
 
 /**
- * The answer to a version of ApiVersions that we do not know, always encoded as version 0 (KIP-511): from the one range in
- * it the client learns which version to ask again with.
+ * The response to an unknown version of ApiVersions, always encoded as version 0 (KIP-511). Its single version range
+ * tells the client which version to retry with.
  */
 export const unknownApiVersionsVersion: ApiVersionsResponse = {
   errorCode: kafkaErrors.UNSUPPORTED_VERSION,

@@ -1,6 +1,6 @@
 /**
- * DescribeClientQuotas and AlterClientQuotas: limits on what clients produce, read, change and keep the broker busy with, and on the
- * connections that an address opens.
+ * DescribeClientQuotas and AlterClientQuotas: quotas on clients' produce rate, fetch rate, partition changes and
+ * request time, and on the connection rate of an IP address.
  */
 import {
   fractionalQuotas,
@@ -21,7 +21,7 @@ import type {
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { handler } from '../request/handler.ts'
 
-/** How a filter names what it looks for. */
+/** Kafka's codes for how a filter component matches an entity name. */
 const matchTypes = { exact: 0, default: 1, any: 2 } as const
 
 export const describeClientQuotas = handler({
@@ -106,7 +106,7 @@ export const alterClientQuotas = handler({
   failed: notAltered,
 })
 
-/** What is wrong with a change, as a sentence; null when nothing is. */
+/** Validates a quota change. Returns the error message, or null if it is valid. */
 function whyNot({ entity, ops }: AskedEntry): string | null {
   const types = entity.map(({ entityType }) => entityType)
   if (types.length === 0) return 'Invalid empty client quota entity'
@@ -129,7 +129,7 @@ function whyNot({ entity, ops }: AskedEntry): string | null {
   return null
 }
 
-/** In the form in which connections have it. */
+/** Whether `text` is an IP address in the canonical form in which connections report it. */
 function isAddress(text: string): boolean {
   const host = text.includes(':') ? `[${text}]` : text
   return /^[\d.]+$|:/.test(text) && URL.canParse(`http://${host}/`) && new URL(`http://${host}/`).hostname === host

@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupDescribe: consumer groups, each with an outcome of its own, and once however often it is asked for. A group of another
- * kind is GROUP_ID_NOT_FOUND, upon which clients send DescribeGroups.
+ * ConsumerGroupDescribe: describes consumer groups, each with its own result. A group that is listed twice is described
+ * once. A group of another type gets GROUP_ID_NOT_FOUND, which makes clients fall back to DescribeGroups.
  */
 import { consumerKind } from '../../coordinator/groups/consumer/kind.ts'
 import { type DescribedConsumerGroup, describe } from '../../coordinator/groups/consumer/requests.ts'

@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupHeartbeat: the one request of a member of a consumer group (KIP-848). It needs READ on the group, and DESCRIBE on the
- * topics that it names. In version 0 the coordinator chooses the id of a new member.
+ * ConsumerGroupHeartbeat: the single membership request of a consumer group (KIP-848). It needs READ on the group and
+ * DESCRIBE on the subscribed topics. In version 0 the coordinator chooses a new member's id.
  */
 import { consumerKind } from '../../coordinator/groups/consumer/kind.ts'
 import type { ConsumerGroup } from '../../coordinator/groups/consumer/protocol.ts'
@@ -49,7 +49,7 @@ async function respond(
 
   const joins = memberEpoch === joinEpoch
   const groupConfigs = groupConfigsOf(parts.storage)
-  // A join that is refused anyway must not raise the feature level, which rules out a downgrade.
+  // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
   if (joins && !groupConfigs.hasLevel) {
     const refused = (await parts.groups.conversionRefusal(consumerKind, groupId)) ?? (await groupConfigs.requireLevel())
     if (refused !== null) return refused
@@ -59,7 +59,8 @@ async function respond(
   return parts.groups.ask<ConsumerGroup, ConsumerGroupHeartbeatResponse>(consumerKind, {
     groupId,
     creates: joins && groupConfigs.hasLevel,
-    // Some clients send their subscription with every heartbeat. They stay members when memory is short.
+    // Some clients repeat their subscription in every heartbeat. Small ones do not count as new memory, so those
+    // clients stay members when memory is short.
     bytes: joins || bytes > repeatedBytesMax ? bytes : 0,
     run: (group, step, pending) => heartbeat(group, step, pending, request, sender),
   })

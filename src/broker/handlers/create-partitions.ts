@@ -1,8 +1,8 @@
 /**
- * CreatePartitions: lets topics grow, each with an outcome of its own. A topic that is reported as grown takes requests for
- * its new partitions at once.
+ * CreatePartitions: adds partitions to topics, each topic with its own result. After a successful response, the new
+ * partitions accept requests immediately.
  *
- * Brokers' own topics do not grow: the number of their partitions is what tells where a group's offsets are.
+ * Internal topics cannot grow, because their partition count determines where a group's offsets are stored.
  */
 import { noTopicId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -23,7 +23,7 @@ import { changeMsWithin } from '../request/timeouts.ts'
 type AskedTopic = CreatePartitionsRequest['topics'][number]
 type TopicAnswer = CreatePartitionsResponse['results'][number]
 
-/** How many partitions one request may make; Kafka's figure. */
+/** Maximum number of partitions that one request may create; the same as in Kafka. */
 const partitionsPerRequestMax = 10_000
 
 export const createPartitions = handler({
@@ -80,7 +80,7 @@ async function growWhole(
   return outcome
 }
 
-/** What is asked of growing topics, for the length of one request. */
+/** Validates the topics of one CreatePartitions request. */
 class Checks {
   readonly #context: RequestContext
   readonly #twice: ReadonlySet<string>
@@ -91,7 +91,7 @@ class Checks {
     this.#twice = twice
   }
 
-  /** The topic, when it may grow like this. */
+  /** Returns the topic if it may grow to `total` partitions, otherwise the refusal. */
   topic(name: string, total: number, assignments: AskedTopic['assignments']): Topic | GrowOutcome {
     if (this.#twice.has(name)) return refuse('INVALID_REQUEST', 'The topic is named twice in the request.')
     const topic = findTopic(this.#context, accessRules.createPartitions, false, name, noTopicId)
@@ -108,7 +108,7 @@ class Checks {
     return refuse('POLICY_VIOLATION', `One request can create at most ${partitionsPerRequestMax} partitions.`)
   }
 
-  /** What is wrong with where the new partitions are to lie, as a sentence; null when nothing is. */
+  /** Validates the replica assignments of the new partitions. Returns the error message, or null if they are valid. */
   #assignmentProblem(topic: Topic, added: number, assignments: NonNullable<AskedTopic['assignments']>): string | null {
     if (assignments.length !== added) return `${added} partitions are added, ${assignments.length} are assigned.`
     const replicas = topic.partitions[0]?.replicas.length ?? 0

@@ -1,9 +1,9 @@
 /**
- * CreateTopics: each topic has an outcome of its own, whatever becomes of the others. A topic that is reported as made takes
- * requests at once.
+ * CreateTopics: each topic has its own result, independent of the others. After a successful response, the topic
+ * accepts requests immediately.
  *
- * -1 partitions or replicas stand for the broker's defaults, or for a manual assignment. 5+ answers with the topic's
- * configs, 7+ with its id.
+ * A partition count or replication factor of -1 means the broker's default, or a manual assignment. Version 5+ returns
+ * the topic's configs, and 7+ its id.
  */
 
 import type { TopicId } from '../../base/ids.ts'
@@ -35,7 +35,7 @@ type TopicAnswer = CreateTopicsResponse['topics'][number]
 type Checked<T> = { readonly error: 'NONE'; readonly value: T } | Refusal
 type Refusal = Exclude<CreateOutcome, { readonly error: 'NONE' }>
 
-/** How many partitions one request may make; Kafka's figure. */
+/** Maximum number of partitions that one request may create; the same as in Kafka. */
 const partitionsPerRequestMax = 10_000
 
 export const createTopics = handler({
@@ -74,7 +74,7 @@ async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext)
   return outcome.error === 'NONE' ? made(spec, outcome.topic.id, context) : refused(spec.name, outcome)
 }
 
-/** What is asked of new topics, for the length of one request. */
+/** Validates the topics of one CreateTopics request. */
 class Checks {
   readonly #context: RequestContext
   readonly #twice: ReadonlySet<string>
@@ -126,7 +126,8 @@ class Checks {
     const partitions = numPartitions === -1 ? partitionsDefault : numPartitions
     const replicationFactor = asked === -1 ? replicationFactorDefault({ configs, storage }) : asked
     if (partitions < 1) return refuse('INVALID_PARTITIONS', 'A topic has at least one partition.')
-    // Programs ask for three replicas by themselves, and a stored topic has none.
+    // Accept any replication factor for a diskless topic: it has no replicas, but many applications request three by
+    // default.
     const given = new Map(own.map(({ name, value }) => [name, value?.trim()]))
     const flush =
       given.get('tidelog.flush') ??
@@ -169,7 +170,7 @@ function refused(name: string, { error, message }: { error: KafkaErrorName; mess
   return { ...noDetails, name, errorCode: kafkaErrors[error], errorMessage: message }
 }
 
-/** A topic that was made, or (without an id) that could be. */
+/** Builds the result for a created topic. `topicId` is undefined for a `validateOnly` request. */
 function made(spec: TopicSpec, topicId: TopicId | undefined, context: RequestContext): TopicAnswer {
   return {
     name: spec.name,
@@ -180,7 +181,7 @@ function made(spec: TopicSpec, topicId: TopicId | undefined, context: RequestCon
   }
 }
 
-/** What 5+ is told of the topic: to those who may see its configs. */
+/** Returns the topic details of version 5+, if the client may describe the topic's configs. */
 function detailsOf(spec: TopicSpec, { parts, principal }: RequestContext): Partial<TopicAnswer> {
   const rule = accessRules.describeConfigs
   if (!parts.access.check(principal, rule, spec.name)) return { topicConfigErrorCode: kafkaErrors[rule.refusal] }

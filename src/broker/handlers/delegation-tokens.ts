@@ -1,6 +1,6 @@
 /**
- * Create-, Renew-, Expire- and DescribeDelegationToken. A token stands for somebody who was authenticated, and nobody is yet:
- * Apache Kafka answers the same on a connection without authentication.
+ * CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken. Delegation tokens are
+ * not supported. Every client gets the error that Apache Kafka returns on an unauthenticated connection.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

@@ -1,6 +1,6 @@
 /**
- * DeleteGroups: groups without members go with all of their offsets, each with an outcome of its own, named once however
- * often it is asked for.
+ * DeleteGroups: deletes groups without members, together with all their offsets. Each group has its own result, and
+ * appears once even if it is listed twice.
  */
 
 import { apis } from '../../wire/api-keys.ts'

@@ -1,7 +1,7 @@
 /**
- * DeleteRecords: moves the start of partitions forward, to -1 for everything that can be read. Answered with the new start,
- * which fetches and offset listings see from then on; what lies before it is removed from disk in the background. Of a
- * partition that is named twice the last start counts, as with Apache Kafka.
+ * DeleteRecords: advances the log start offset of partitions; -1 means the high watermark. The response has the new
+ * start offset, which Fetch and ListOffsets see from then on. The data before it is removed from disk in the
+ * background. As in Apache Kafka, if a partition is listed twice, the last offset applies.
  */
 import { noTopicId, type Offset, offset } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
@@ -68,10 +68,10 @@ function deleteFrom(
   })
 }
 
-/** Why nobody deletes records of this topic by hand; null when one may. */
+/** Returns the error if DeleteRecords is not allowed on this topic, otherwise null. */
 export function whyNotTrimmed({ internal, settings }: Topic): KafkaErrorName | null {
   if (internal) return 'INVALID_TOPIC_EXCEPTION'
-  // What compaction keeps by key has no beginning that could be cut off.
+  // A topic that is only compacted retains records by key, so its start cannot be deleted.
   return settings.compacts && !settings.deletesOld ? 'POLICY_VIOLATION' : null
 }
 

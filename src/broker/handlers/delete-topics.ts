@@ -1,8 +1,9 @@
 /**
- * DeleteTopics: by name, in 6+ also by id. A topic reported as deleted is gone from the metadata; a topic made under its
- * name afterwards has another id. Brokers' own topics are not deleted: what groups committed would go with them.
+ * DeleteTopics: deletes topics by name, or in version 6+ also by id. After a successful response the topic is gone from
+ * the metadata, and a new topic with the same name gets another id. Internal topics cannot be deleted, because the
+ * groups' committed offsets would be lost.
  *
- * 3+ is told TOPIC_DELETION_DISABLED where deleting is switched off, 5+ gets messages.
+ * If deletion is disabled, version 3+ gets TOPIC_DELETION_DISABLED. Version 5+ gets error messages.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -63,13 +64,14 @@ async function remove(asked: Asked, timeoutMs: number, context: RequestContext):
   const { clock } = context.parts
   const error = await within(clock, changeMsWithin(context, timeoutMs), removeWhole(topic, context))
   const answer = topicAnswer({ name: topic.name, topicId: topic.id }, error ?? 'REQUEST_TIMED_OUT')
-  // Somebody else was faster. Who asked by name may not know the error of ids, nor be helped by it.
+  // A concurrent request deleted the topic first. A client that deleted by name may not understand UNKNOWN_TOPIC_ID, so
+  // it gets the error for names.
   return error === 'UNKNOWN_TOPIC_ID' && !byId
     ? refused(asked, 'UNKNOWN_TOPIC_OR_PARTITION', null)
     : { ...answer, errorMessage: null }
 }
 
-/** What groups have committed goes with the topic, also where nobody waits for the answer any more. */
+/** Deletes the topic and the offsets committed for it. This runs to completion even if the request has timed out. */
 async function removeWhole({ id, name, partitions }: Topic, context: RequestContext): Promise<KafkaErrorName> {
   let records = 0
   let bytes = 0

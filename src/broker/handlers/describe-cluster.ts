@@ -1,8 +1,8 @@
 /**
- * DescribeCluster: the brokers, the controller and the cluster's id.
+ * DescribeCluster: returns the brokers, the controller and the cluster id.
  *
- * 1+ says whether brokers or controllers are asked for; controllers have no listener of their own here. 2+ may ask for
- * fenced brokers, which are those that are down.
+ * In version 1+ the request selects brokers or controllers; tidelog has no separate controller listener. Version 2+ can
+ * include fenced brokers, which here are the brokers that are down.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'

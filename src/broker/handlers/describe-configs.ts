@@ -1,10 +1,11 @@
 /**
- * DescribeConfigs: every config of a topic, a group or this broker, or those asked for, each with where its value comes from. A
- * resource that is named twice is answered once.
+ * DescribeConfigs: returns all configs of a topic, a group or this broker, or only the requested ones, each with its
+ * source. A resource that is listed twice appears once.
  *
- * A broker without a name stands for the cluster-wide dynamic defaults. Loggers and client metrics have no configs here.
+ * A broker resource with an empty name means the cluster-wide dynamic defaults. Loggers and client metrics have no
+ * configs in tidelog.
  *
- * 1+ synonyms, if asked; 3+ types, and documentation, if asked.
+ * Version 1+ adds synonyms on request. Version 3+ adds types, and documentation on request.
  */
 
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
@@ -43,7 +44,8 @@ export const describeConfigs = handler({
   topicsOf: ({ resources }: DescribeConfigsRequest) => topicsAmong(resources),
 
   async handle(request: DescribeConfigsRequest, context): Promise<DescribeConfigsResponse> {
-    // A change may just have been acknowledged by another node. Without a controller, the response has what this node knows.
+    // Catch up first, because another node may just have acknowledged a change. Without a controller, respond from this
+    // node's metadata.
     if (request.resources.some(needsCatchUp)) await context.parts.storage.catchUp()
     const once = new Map(request.resources.map(asked => [resourceKey(asked), asked]))
     return { results: [...once.values()].map(asked => answer(asked, request, context)) }
@@ -63,7 +65,7 @@ function answer(asked: Asked, request: DescribeConfigsRequest, context: RequestC
   const { resourceType, resourceName, configurationKeys } = asked
   const described = describe(asked, context)
   if ('error' in described) return refused(asked, kafkaErrors[described.error], described.message)
-  // Of no names Kafka makes all, as of null.
+  // As in Kafka, an empty list of keys means all configs, like null.
   const names = new Set(configurationKeys ?? [])
   const wanted = names.size === 0 ? described : described.filter(({ name }) => names.has(name))
   return {
@@ -82,7 +84,10 @@ function describe(asked: Asked, context: RequestContext): readonly DescribedConf
   return accessRefusal(context, type, name, 'DESCRIBE_CONFIGS') ?? configsOf(type, name, context)
 }
 
-/** The command line finds the HTTP port in this way. Like the addresses in Metadata, it is no secret from a client that was admitted. */
+/**
+ * Whether the request asks only for the HTTP address, which is how the command line finds it. Like the addresses in
+ * Metadata, it needs no ACL.
+ */
 function isForHttpAddress({ resourceType, configurationKeys: keys }: Asked): boolean {
   return resourceType === resourceTypes.broker && keys?.length === 1 && keys[0] === 'tidelog.http.address'
 }
@@ -93,7 +98,7 @@ function configsOf(
   context: RequestContext,
 ): readonly DescribedConfig<number>[] | ConfigRefusal {
   const { configs } = context.parts
-  // The broker that a shared listener shows is described by the node that received the request.
+  // On a shared listener, the virtual broker id is also accepted, and the receiving node describes itself.
   const wrongName = () =>
     name === String(sharedBrokerOf(context)?.nodeId ?? '') ? null : brokerNameRefusal(context, name)
   if (type === resourceTypes.topic) {
@@ -110,13 +115,15 @@ function configsOf(
   return (type === resourceTypes.brokerLogger ? wrongName() : null) ?? []
 }
 
-/** What this node's configs are in fact, whether they were chosen by options, by the first start or by the machine. */
+/**
+ * Returns this node's effective values for configs that are determined by flags, at the first start or by the machine.
+ */
 function factsOf({ parts, connection }: RequestContext): ReadonlyMap<string, string> {
   const { host, port } = connection.advertised
   const isAlone = parts.storage.nodes().length === 1
   return new Map([
     ...parts.configs.facts(),
-    // Where nobody set it, it follows the number of nodes.
+    // Unless it is set, the default replication factor depends on the number of nodes.
     ...(isAlone ? [] : [['default.replication.factor', String(replicationFactorDefault(parts))] as const]),
     ['advertised.listeners', `PLAINTEXT://${host.includes(':') ? `[${host}]` : host}:${port}`],
     ['node.id', String(parts.storage.nodeId)],

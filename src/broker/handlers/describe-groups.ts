@@ -1,7 +1,7 @@
 /**
- * DescribeGroups: state and members of groups, each with an outcome of its own, and once however often it is asked for: what
- * is told of a group may be a thousand times as large as its name. A group that does not exist is GROUP_ID_NOT_FOUND from 6
- * on; before, it is Dead, and that is no error.
+ * DescribeGroups: returns the state and members of groups, each with its own result. A group that is listed twice is
+ * described once, because its description can be a thousand times larger than its name. From version 6, an unknown
+ * group gets GROUP_ID_NOT_FOUND; earlier versions report it as Dead without an error.
  */
 
 import type { DescribedGroup } from '../../coordinator/groups/model/requests.ts'

@@ -1,8 +1,8 @@
 /**
- * DescribeLogDirs: what lies in the data directory, as far as it is asked for, and the room on its file system. What does not
- * exist is left out; so are the bytes of topics that are deleted and not yet removed.
+ * DescribeLogDirs: returns the sizes of the requested partitions in the data directory, and the space on its file
+ * system. Unknown partitions are omitted, as are the bytes of deleted topics whose files are not yet removed.
  *
- * 3+ an error for the whole; 4+ the sizes of the file system.
+ * Version 3+ has a top-level error. Version 4+ has the total and usable bytes of the file system.
  */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
@@ -29,7 +29,7 @@ export const describeLogDirs = handler({
       results: directories.map(({ path, totalBytes, usableBytes }, index) => ({
         errorCode: kafkaErrors.NONE,
         logDir: path,
-        // There is one directory; a further one would have nothing in it.
+        // All partitions are in the first directory; any further one is reported as empty.
         topics: index === 0 ? topics : [],
         totalBytes,
         usableBytes,
@@ -65,7 +65,7 @@ function askedOf(storage: Storage, asked: NonNullable<DescribeLogDirsRequest['to
     .filter(({ partitions }) => partitions.length > 0)
 }
 
-/** Each node tells of its own copies. */
+/** A node reports only the partitions of which it is a replica. */
 function isIn({ nodeId }: Storage): (partition: PartitionStore) => boolean {
   return ({ replicas }) => replicas.includes(nodeId)
 }

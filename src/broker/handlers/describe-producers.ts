@@ -1,4 +1,4 @@
-/** DescribeProducers: the idempotent producers whose sequences a partition remembers, and their open transactions. */
+/** DescribeProducers: returns the idempotent producers in a partition's producer state, and their open transactions. */
 import { noTopicId } from '../../base/ids.ts'
 import { topicNameProblem } from '../../config/topic-names.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
@@ -53,7 +53,7 @@ function findNamed(name: string, context: RequestContext): Topic | KafkaErrorNam
 function producersOf(topic: Topic | KafkaErrorName, index: number, findLed: PartitionFinder): PartitionAnswer {
   const partition = findLed(topic, index, -1)
   if (typeof partition === 'string') return refused(index, partition)
-  // A new leader that is still asking for the producer state would report no producers.
+  // A new leader that has not received the producer state yet would wrongly report no producers.
   if (!partition.isReady || partition.lastStableOffset === null) return refused(index, 'NOT_LEADER_OR_FOLLOWER')
   return {
     partitionIndex: index,

@@ -1,8 +1,9 @@
 /**
- * DescribeQuorum: who agrees on the metadata, and how far each is. There is one quorum, under the name of Kafka's metadata
- * topic, which is no topic of its own here.
+ * DescribeQuorum: returns the members of the metadata quorum and their log end offsets. The quorum is addressed by the
+ * name of Kafka's metadata topic, although tidelog has no such topic.
  *
- * 1+ when each was last heard of; 2+ disks, the nodes' addresses, and messages.
+ * Version 1+ adds each member's last fetch time. Version 2+ adds directory ids, the nodes' addresses and error
+ * messages.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { QuorumMember } from '../../engine/api/storage.ts'
@@ -56,7 +57,7 @@ function quorumOf({ parts, version }: RequestContext): PartitionAnswer {
 function replica({ nodeId, directoryId, logEndOffset, lastFetchMs, lastCaughtUpMs }: QuorumMember, version: number) {
   return {
     replicaId: nodeId,
-    // The bytes of an id are an id, whatever it names.
+    // The codec types every UUID as `TopicId`; a disk id has the same 16-byte form.
     ...(version >= 2 ? { replicaDirectoryId: directoryId as string as TopicId } : {}),
     logEndOffset,
     lastFetchTimestamp: lastFetchMs,

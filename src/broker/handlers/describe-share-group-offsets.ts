@@ -1,6 +1,7 @@
 /**
- * DescribeShareGroupOffsets: the start offset and, from version 1 on, the lag of a share group's partitions. As in Kafka, a partition
- * without state has the start offset -1, and a group that is no share group has no state; neither is an error.
+ * DescribeShareGroupOffsets: returns the start offset of a share group's partitions, and from version 1 their lag. As
+ * in Kafka, a partition without state has start offset -1, and a group that is not a share group has no state. Neither
+ * is an error.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { isRefused } from '../../coordinator/groups/model/membership.ts'
@@ -31,7 +32,7 @@ export const describeShareGroupOffsets = handler({
   topicsOf: ({ groups }) => groups.flatMap(({ topics }) => topics ?? []).map(({ topicName }) => ({ name: topicName })),
 
   async handle(request, context): Promise<DescribeShareGroupOffsetsResponse> {
-    // Each group once: its description can be far larger than its id.
+    // Describe each group only once, because its description can be far larger than its id.
     const groups = new Map(request.groups.map(group => [group.groupId, group]))
     return { groups: await Promise.all(Array.from(groups.values(), group => describe(group, context))) }
   },
@@ -72,7 +73,7 @@ async function readGroup<T>(
   return found.error === 'GROUP_ID_NOT_FOUND' ? read(null) : found.error
 }
 
-/** Every partition of the topics that the group has state of, or that its members subscribe to. */
+/** Returns all partitions of the topics for which the group has state or to which its members subscribe. */
 function topicsOf(group: ShareGroup, { storage }: BrokerParts): AskedTopic[] {
   const stored = Array.from(group.queues.states(), ({ topicId }) => storage.topicById(topicId)?.name ?? '')
   return [...new Set([...stored, ...group.members.protocol.subscribedTopics()])].sort().flatMap(topicName => {
@@ -105,7 +106,7 @@ function describeTopics(
   })
 }
 
-/** The high watermarks, as far as the leaders respond. */
+/** Returns the partitions' high watermarks. Omits partitions whose leader does not respond. */
 async function endsOf(topics: readonly AskedTopic[], { storage, forwarder }: BrokerParts): Promise<Ends> {
   const asked = topics.flatMap(({ topicName, partitions }) => {
     const topic = storage.topicByName(topicName)

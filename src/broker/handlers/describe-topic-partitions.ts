@@ -1,8 +1,9 @@
 /**
- * DescribeTopicPartitions: what Metadata tells of topics, a page at a time, in order of name and partition. Where a page is
- * full, its cursor says where the next one begins.
+ * DescribeTopicPartitions: returns the same topic data as Metadata, in pages, ordered by name and partition. If a page
+ * is full, its cursor gives the start of the next one.
  *
- * No topics asks for all of them. Of one that was asked for and is gone it is said so; a cursor must be on one of those.
+ * An empty topic list requests all topics. Otherwise each requested topic that does not exist gets an error, and a
+ * cursor must point to one of the requested topics.
  */
 import { noTopicId } from '../../base/ids.ts'
 import { topicNameProblem } from '../../config/topic-names.ts'
@@ -20,7 +21,7 @@ import { handler } from '../request/handler.ts'
 
 type TopicAnswer = DescribeTopicPartitionsResponse['topics'][number]
 
-/** How many partitions a page has, whatever the client allows; Kafka's figure. */
+/** Maximum number of partitions per page, even if the client allows more; the same as in Kafka. */
 const partitionsPerPageMax = 2_000
 
 export const describeTopicPartitions = handler({
@@ -47,13 +48,13 @@ export const describeTopicPartitions = handler({
   failed: (request: DescribeTopicPartitionsRequest, error) => refuseAll(request, error),
 })
 
-/** As many topics as have room, and where to go on. */
+/** Returns the topics that fit on one page, and the cursor for the next. */
 function pageOf(
   names: readonly string[],
   { topics: asked, cursor, responsePartitionLimit }: DescribeTopicPartitionsRequest,
   context: RequestContext,
 ): Pick<DescribeTopicPartitionsResponse, 'topics' | 'nextCursor'> {
-  // A page of nothing would be asked for again and again.
+  // Return at least one partition, or the client would request the same empty page forever.
   let room = Math.max(1, Math.min(responsePartitionLimit, partitionsPerPageMax))
   const topics: TopicAnswer[] = []
   const describePartition = partitionDescriber(context)

@@ -1,4 +1,7 @@
-/** DescribeTransactions: how transactions stand, each with an outcome of its own. What may not be seen of its topics is left out. */
+/**
+ * DescribeTransactions: returns the state of transactions, each with its own result. Topics that the client may not
+ * describe are omitted.
+ */
 
 import type { TopicPartition } from '../../coordinator/transactions/requests.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'

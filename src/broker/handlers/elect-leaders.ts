@@ -1,8 +1,8 @@
 /**
- * ElectLeaders: asks for leaders to be chosen anew, the preferred ones or, unclean, any. A partition that is led as was asked
- * for needs no election, which is said where it was named and passed over where all were meant.
+ * ElectLeaders: triggers a preferred or unclean leader election. A partition that already has a suitable leader gets
+ * ELECTION_NOT_NEEDED if it was listed, and is omitted if the request covers all partitions.
  *
- * 1+ the kind of election, and an error for the whole.
+ * Version 1+ has the election type and a top-level error.
  */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
@@ -78,7 +78,10 @@ async function elect(
   })
 }
 
-/** Null: its preferred leader could lead, and does not. */
+/**
+ * Returns the outcome if it can be decided locally. Null means that an election is needed: the preferred replica can
+ * lead but does not.
+ */
 function outcomeAtOnce(
   partition: PartitionStore | undefined,
   electionType: number,
@@ -87,11 +90,11 @@ function outcomeAtOnce(
   if (partition === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: null }
   const { leader, replicas, inSyncReplicas } = partition
   if (electionType === electionTypes.unclean) {
-    // A replica that may lack acknowledged records never leads, so that there is none to choose.
+    // A replica that may lack acknowledged records never becomes leader, so an unclean election has no candidates.
     return { error: leader >= 0 ? 'ELECTION_NOT_NEEDED' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE', message: null }
   }
   const [preferred] = replicas
-  // A storage node never leads, so no broker is preferred there.
+  // A storage node never leads, so a partition whose first replica is a storage node has no preferred leader.
   const isOnStorage = storage.nodes().some(({ nodeId, role }) => nodeId === preferred && role === 'storage')
   if (leader === preferred || (isOnStorage && leader >= 0)) return { error: 'ELECTION_NOT_NEEDED', message: null }
   const isAlive = storage.nodes().some(({ nodeId, isUp }) => nodeId === preferred && isUp)
@@ -103,7 +106,9 @@ function answer(partitionId: number, error: KafkaErrorName, errorMessage: string
   return { partitionId, errorCode: kafkaErrors[error], errorMessage }
 }
 
-/** Before the error code of 1, all partitions at once have no place to be refused in. */
+/**
+ * Version 0 has no top-level error code, so a failed request for all partitions cannot be answered and returns null.
+ */
 function failure(
   { topicPartitions }: ElectLeadersRequest,
   error: KafkaErrorName,

@@ -1,7 +1,9 @@
 /**
- * EndTxn: commits a transaction, or aborts it. Answered when that is decided for good; its partitions learn of it afterwards.
+ * EndTxn: commits or aborts a transaction. The response is sent once the decision is durable; the markers are written
+ * to the partitions afterwards.
  *
- * 5+ gives each transaction an epoch of its own (`transaction.version` 2), and answers with that of the next.
+ * Version 5+ bumps the producer epoch with every transaction (`transaction.version` 2), and returns the epoch for the
+ * next one.
  */
 
 import { forVersion, ofFailure } from '../../coordinator/transactions/errors-by-version.ts'

@@ -1,10 +1,18 @@
 /**
- * Fetch: record batches from partitions, in the order in which they are asked for; a batch that holds the wanted offset comes
- * whole. When there are fewer than `minBytes` the answer waits for more, at most `maxWaitMs`; an error is told at once.
+ * Fetch: returns record batches from partitions in request order. The batch that contains the fetch offset is returned
+ * whole. With fewer than `minBytes`, the response waits up to `maxWaitMs` for more. An error is returned immediately.
  *
- * 4+ isolation level: who reads what is committed gets records up to the last stable offset, and is told which of them were aborted. 7+ sessions. 9+ leader
- * epochs. 11+ the consumer's rack (`nearest-replica.ts`). 12+ last fetched epoch, which only followers send. 13+ topic ids. 16+ says who leads instead. Followers do not fetch on
- * a client's connection: they would move the high watermark.
+ * By version:
+ * - 4+: isolation level. A `read_committed` consumer gets records up to the last stable offset, and the list of aborted
+ *   transactions.
+ * - 7+: fetch sessions.
+ * - 9+: leader epochs.
+ * - 11+: the consumer's rack (`nearest-replica.ts`).
+ * - 12+: last fetched epoch, which only followers send.
+ * - 13+: topic ids.
+ * - 16+: hints that name the current leader.
+ *
+ * Follower fetches are refused on a client connection, because they would advance the high watermark.
  *
  * Partitions in which nothing has changed since the consumer's last fetch are skipped (`records/idle-partitions.ts`).
  */
@@ -47,7 +55,7 @@ import { waitMsWithin } from '../request/timeouts.ts'
 type TopicAnswer = FetchResponse['responses'][number]
 type PartitionAnswer = TopicAnswer['partitions'][number]
 
-/** Topic ids took the place of names. */
+/** The first version that identifies topics by id instead of name. */
 const topicIdsSince = 13
 const leaderHintsSince = 16
 const nothingChanged: ReadonlySet<number> = new Set()
@@ -56,7 +64,7 @@ export const fetch = handler({
   api: apis.fetch,
 
   async handle(given: FetchRequest, context): Promise<FetchResponse> {
-    // A client of a shared listener cannot go to the nearest replica.
+    // Ignore the rack on a shared listener, because its clients cannot connect to a particular replica.
     const request = given.rackId !== '' && sharedListenerOf(context) !== null ? { ...given, rackId: '' } : given
     const plan = planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
@@ -82,7 +90,9 @@ export const fetch = handler({
     return { responses: answers(partitions, foundAll(partitions, error), request.isolationLevel) }
   },
 
-  /** The error is one of partitions, unless it is one of sessions; the session goes on. */
+  /**
+   * Session errors go in the top-level field. Any other error is reported per partition, and the session stays open.
+   */
   refused(request: FetchRequest, error, context): FetchResponse {
     const plan = sessionErrors.has(error) ? error : planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
@@ -105,22 +115,22 @@ function foundAll(partitions: readonly FetchPartition[], error: KafkaErrorName):
 }
 
 interface Plan {
-  /** In the order in which they are read. A function, because most fetches of a session do not need them. */
+  /** Returns all partitions in read order. It is lazy because most fetches of a session do not need the full list. */
   readonly all: () => readonly FetchPartition[]
   readonly session: FetchSession | null
-  /** Null where nothing is remembered of the consumer. */
+  /** The consumer's idle partitions, or null if the broker keeps no state for this consumer. */
   readonly idle: IdlePartitions | null
-  /** Whether everything is told, or only what is new to the session. */
+  /** True for a full response, false for an incremental one with only the session's changes. */
   readonly full: boolean
 }
 
-/** What was found, at the places of the partitions. */
+/** The read results: `found[i]` belongs to `partitions[i]`. */
 interface Read {
   readonly partitions: readonly FetchPartition[]
   readonly found: readonly Found[]
 }
 
-/** Which partitions are meant, going by the request and, from 7 on, by its session. */
+/** Determines the partitions to read, from the request and, in version 7+, from its fetch session. */
 function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErrorName {
   const { principal, parts, version, connection } = context
   const { sessionId, sessionEpoch } = request
@@ -129,7 +139,8 @@ function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErr
   if (sessionId !== 0 && (sessionEpoch === sessionEpochs.initial || sessionEpoch === sessionEpochs.final))
     fetchSessions.close(sessionId, principal)
   if (sessionEpoch === sessionEpochs.final) {
-    // All other nodes share one connection object.
+    // Repeated fetches are tracked per connection. That cannot work for other nodes, which all share one connection
+    // object.
     const repeated =
       connection === peerConnection ? null : fetchSessions.repeated.follow(connection, request, byTopicId)
     return repeated === null ? fullPlan(askedPartitions(request)) : fullPlan(repeated.partitions, repeated.idle)
@@ -147,7 +158,7 @@ function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErr
   const all = () => [...session.partitions.values()].sort(byRank)
   const isEmpty = session.partitions.size === 0
   if (isEmpty) fetchSessions.close(session.id, principal)
-  // A session that ends here is answered in full and without an id, which tells the client so.
+  // If the session ends here, send a full response without a session id, which tells the client that it has ended.
   return !fits || isEmpty ? fullPlan(all()) : { all, session, idle: session.idle, full: false }
 }
 
@@ -169,7 +180,10 @@ function forgottenKeys({ forgottenTopicsData }: FetchRequest): string[] {
   )
 }
 
-/** Not where the result depends on what no partition reports: the lease, and whether a relay or a follower could serve the consumer. */
+/**
+ * Whether idle partitions may be skipped. Not if the result depends on state whose changes no partition signals: the
+ * lease, and whether a relay or a follower could serve the consumer.
+ */
 function maySkip(idle: IdlePartitions, request: FetchRequest, context: RequestContext): boolean {
   const { storage, configs } = context.parts
   const { rackId } = request
@@ -193,7 +207,7 @@ async function readAll(plan: Plan, request: FetchRequest, context: RequestContex
   return { partitions, found: await (relayed ?? readHere(partitions, request, context)) }
 }
 
-/** Gives the same response as `readAll`. */
+/** Reads only the partitions that are not idle. The response is the same as with `readAll`. */
 async function readActive(
   plan: Plan,
   idle: IdlePartitions,
@@ -219,7 +233,8 @@ async function readActive(
   const checking = confirm(read, request, context)
   if (checking === null) return read
   const found = await checking
-  // They may be told an error now, and must then be told when it is over.
+  // The partitions may get an error now, and the consumer must learn when it clears. So none may be skipped in the next
+  // fetch.
   idle.activateAll()
   return { partitions: read.partitions, found }
 }
@@ -239,13 +254,13 @@ function withIdle(read: Read, idle: IdlePartitions): Read {
   }
 }
 
-/** Of partitions that this node leads or follows. The caller releases the records. */
+/** Reads partitions that this node leads or follows. The caller releases the records. */
 export const readHere: ReadHere = async (partitions, request, context) => {
   const read = await find(partitions, wantedOf(partitions, request, context), null, request, context)
   return confirm(read, request, context) ?? read.found
 }
 
-/** Null if all that was found may be told as it is. */
+/** Confirms the leadership for results that need it. Returns null if all results can be returned as they are. */
 function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly Found[]> | null {
   const { isLeased } = context.parts.storage
   if (!read.found.some(one => needsConfirmation(one, isLeased))) return null
@@ -261,7 +276,7 @@ function confirm(read: Read, request: FetchRequest, context: RequestContext): Pr
   )
 }
 
-/** Reads `active`, and those of the idle partitions that change while it waits. */
+/** Reads the `active` partitions, and any idle partition that changes while the fetch waits. */
 async function find(
   active: readonly FetchPartition[],
   wantedNow: Wanted[],
@@ -289,20 +304,21 @@ async function find(
   const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
   const { answerMemory } = context.connection
   const signal = context.endOfWait ?? context.connection.signal
-  // Where memory is short there is no more to wait for than it has room for.
+  // If response memory has less free space than `minBytes`, do not wait for more data than fits.
   const isCut = answerMemory !== undefined && answerMemory.roomBytes < Math.min(request.minBytes, bytesMax)
   let found = wanted.length === 0 ? [] : await readInOrder(wanted, bytesMax, nothingChanged, answerMemory)
   const bytes = bytesOf(found)
   const bytesMissing = isCut && bytes > 0 ? 0 : Math.min(request.minBytes, bytesMax) - bytes
   const waitMs = waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax))
-  // What the object store is late with was waited for: the next fetch finds it. What stays in a file may end before all that is there.
+  // Respond now if the object store is late: the read has already waited, and the next fetch finds the data. Also
+  // respond now for records sent from a file, whose range may end before the available data does.
   const isEnough =
     bytesMissing <= 0 ||
     wanted.some(({ referral }) => referral !== undefined) ||
     found.some(({ error, isLate, records }) => error !== 'NONE' || isLate === true || records instanceof RecordsInFile)
   const hasNoPartitions = wanted.length === 0 && (idle === null || idle.size + idle.woken.length === 0)
   if (isEnough || waitMs === 0 || hasNoPartitions) return checked(found)
-  // What is not enough yet is read again later: a fetch that waits keeps no records alive.
+  // Drop the insufficient records and read them again later, so that a waiting fetch holds no record memory.
   if (bytes > 0) found = found.map(withoutRecords)
   let changed = await context.parts.fetchWaits.until({ wanted, found, idle, bytesMissing, waitMs, signal })
   const wokenCount = idle?.woken.length ?? 0
@@ -316,7 +332,8 @@ async function find(
     changed = places
   }
   if (wokenCount > 0 || !wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
-  // At the end of a busy log, a follower may never have caught up at the moment at which a fetch arrives.
+  // Try the referral again after the wait: at the end of a busy log, a follower may never be caught up at the moment a
+  // fetch arrives.
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
   return checked(await readInOrder(wanted, bytesMax, changed, answerMemory))
@@ -327,14 +344,18 @@ function withWoken(active: readonly FetchPartition[], idle: IdlePartitions | nul
 }
 
 /**
- * Fetches are too frequent for a round of Raft each, so the lease vouches for their ends. It is not enough for OFFSET_OUT_OF_RANGE:
- * a consumer that has read further at a new leader would reset its position.
+ * Fetches are too frequent for a Raft round each, so the lease normally guarantees that the returned offsets are
+ * current. The lease is not enough for OFFSET_OUT_OF_RANGE: a consumer that has read further at a new leader would
+ * reset its position.
  */
 function needsConfirmation({ error, highWatermark }: Found, isLeased: boolean): boolean {
   return error === 'OFFSET_OUT_OF_RANGE' || (!isLeased && highWatermark >= 0)
 }
 
-/** Keeps what was found of the partitions that this node still leads. */
+/**
+ * Catches up with the metadata, and keeps the results for the partitions that this node still leads. The others get an
+ * error.
+ */
 async function confirmed(
   found: readonly Found[],
   partitions: readonly FetchPartition[],
@@ -353,13 +374,17 @@ async function confirmed(
     if (!inDoubt[place]) return result
     if (partition === null) return referral ?? nothingFound(error)
     if (!isConfirmed) return nothingFound('NOT_LEADER_OR_FOLLOWER')
-    // Another node may have led in between, and the log reaches the offset by now.
+    // Another node may have led in between, and the log may now contain the offset. In that case return a retriable
+    // error.
     const isInRange = from >= partition.logStartOffset && from <= partition.highWatermark
     return result.error === 'OFFSET_OUT_OF_RANGE' && isInRange ? nothingFound('OFFSET_NOT_AVAILABLE') : result
   })
 }
 
-/** A follower that is asked beyond its log may not have heard of a roll yet. */
+/**
+ * Whether to catch up with the metadata before reading. A follower that gets a fetch beyond its log end may not have
+ * seen a roll yet.
+ */
 function needsNewerMetadata({ error, partition, from, isFollowed }: Wanted): boolean {
   if (partition !== null) return isFollowed && from > partition.logEndOffset
   return error === 'UNKNOWN_TOPIC_OR_PARTITION' || error === 'UNKNOWN_TOPIC_ID'
@@ -393,9 +418,10 @@ function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, 
 }
 
 /**
- * What is told within a session, and remembered as told: an incremental answer has the partitions with records, errors or
- * offsets that moved, the first one all. To leave out a partition that changed would hang its consumer. Partitions that gave
- * records go to the end, so that the others come first next time.
+ * Selects the results for a session's response (null omits a partition), and records what was sent. The first response
+ * has all partitions. An incremental one has those with records, errors or changed offsets; omitting a changed
+ * partition would hang its consumer. Partitions that returned records move to the end, so that the others are read
+ * first next time.
  */
 function newsOf({ full }: Plan, session: FetchSession, { partitions, found }: Read): (Found | null)[] {
   return found.map((result, place) => {
@@ -414,7 +440,10 @@ function hasMoved({ toldHighWatermark, toldLogStart }: FetchPartition, { highWat
   return highWatermark !== toldHighWatermark || logStartOffset !== toldLogStart
 }
 
-/** Answers by topic; null in `found` leaves a partition out. A topic comes again when another stands between. */
+/**
+ * Groups the partition responses by topic; a null in `found` omits that partition. A topic appears more than once if
+ * its partitions are not adjacent.
+ */
 function answers(
   partitions: readonly FetchPartition[],
   found: readonly (Found | null)[],
@@ -459,7 +488,7 @@ function answer(
     abortedTransactions: isolationLevel === readCommitted ? aborted : null,
     currentLeader,
     preferredReadReplica: result.readReplica ?? -1,
-    // Empty, never null: some clients take null records for a broken answer.
+    // Empty, never null: some clients treat null records as a malformed response.
     records,
   }
 }

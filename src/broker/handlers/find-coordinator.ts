@@ -1,8 +1,9 @@
 /**
- * FindCoordinator: which node has a group or a transactional id: the leader of its partition of `__consumer_offsets` or
- * `__transaction_state`. Where that is this one, the answer waits until it can be used.
+ * FindCoordinator: returns the coordinator of a group or transactional id, which is the leader of its partition of
+ * `__consumer_offsets` or `__transaction_state`. If that is this node, the response waits until the coordinator is
+ * ready.
  *
- * 1+ has kinds of keys and a message, 4+ many keys at once.
+ * Version 1+ has key types and an error message. Version 4+ takes several keys.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -62,7 +63,10 @@ interface Kind {
   readonly coordinatorIn: (parts: BrokerParts) => Pick<BrokerParts['groups'], 'find' | 'coordinatorOf'>
 }
 
-/** Share groups are found as groups. Only Kafka's brokers ask for a share coordinator, and there is none. */
+/**
+ * The supported key types. Share groups use the group type. tidelog has no share coordinator, which only Kafka's
+ * brokers look up.
+ */
 const kinds: ReadonlyMap<number, Kind> = new Map([
   [
     coordinatorKeyTypes.group,

@@ -1,6 +1,4 @@
-/**
- * Heartbeat: a member lives, and learns whether the group is being rebalanced.
- */
+/** Heartbeat: keeps a member's session alive, and tells the member whether the group is rebalancing. */
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { HeartbeatRequest, HeartbeatResponse } from '../../wire/messages/heartbeat.ts'

@@ -1,6 +1,6 @@
 /**
- * IncrementalAlterConfigs: sets, resets, and adds to or takes from lists; every other override of the topic or broker stays. What is
- * added to or taken from a list that has no override is added to or taken from its default.
+ * IncrementalAlterConfigs: sets or deletes configs, and appends to or subtracts from list configs. All other overrides
+ * of the resource are kept. If a list config has no override, append and subtract start from its inherited value.
  */
 
 import { listItems } from '../../config/configs.ts'
@@ -39,7 +39,7 @@ export const alterIncrementally: Change<AskedResource> = ({ configs }, overrides
     }
     const value = newValue(asked, overrides, rules)
     if (typeof value !== 'string') return value
-    // Only what is changed is checked: what a newer version stored stays as it is.
+    // Validate only the changed configs, so that configs stored by a newer release are left alone.
     const refusal = rules.check(asked.name, value)
     if (refusal !== null) return refusal
     changed.set(asked.name, value.trim())

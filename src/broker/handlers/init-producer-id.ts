@@ -1,9 +1,9 @@
 /**
- * InitProducerId: an id that nobody else has, with epoch 0, for a producer that wants no duplicates. With a transactional id it is the
- * coordinator's matter: whoever had that id before is fenced.
+ * InitProducerId: gives an idempotent producer a unique producer id with epoch 0. With a transactional id, the
+ * transaction coordinator handles the request and fences the previous producer with that id.
  *
- * 3+ may state the producer's present id and epoch. As in Kafka that matters to transactional producers only: one without
- * a transactional id gets a new id, which nothing sent under the old one can disturb.
+ * Version 3+ may include the producer's current id and epoch. As in Kafka, these matter only for transactional
+ * producers. A non-transactional producer gets a new id, so requests sent under the old id cannot interfere.
  */
 
 import { forVersion, ofFailure } from '../../coordinator/transactions/errors-by-version.ts'
@@ -21,12 +21,12 @@ export const initProducerId = handler({
     const { transactionalId, producerId, producerEpoch } = request
     const { principal, parts } = context
     if (transactionalId === '') return failure('INVALID_REQUEST')
-    // Both or neither: half of the pair is nobody's state.
+    // The producer id and epoch must be given together or not at all.
     const isWhole = (producerId === -1) === (producerEpoch === -1)
     if (transactionalId !== null) {
       return isWhole ? initTransactional(transactionalId, request, context) : failure('INVALID_REQUEST')
     }
-    // Whoever may write anywhere may do it without duplicates (KIP-679).
+    // A principal that may write to any topic may also use idempotence (KIP-679).
     const { access } = parts
     const isAllowed =
       access.check(principal, accessRules.initProducerId, clusterResource) ||

@@ -1,9 +1,9 @@
 /**
- * JoinGroup: held until the whole group is there or the time for that is over, which may be minutes. The other requests of
- * the connection wait that long for their answers, too: clients keep a connection for it.
+ * JoinGroup: the response waits until all members have joined or the rebalance timeout expires, which may take minutes.
+ * Later responses on the same connection wait that long too, so clients use a dedicated connection.
  *
- * Before 1 the rebalance may take as long as the session. 4+ tells a new member its id first (KIP-394). Before 7 the
- * protocol's name is never null. 9+ may tell a leader to leave the assignment as it is (KIP-814).
+ * In version 0 the rebalance timeout equals the session timeout. Version 4+ first sends a new member its id (KIP-394).
+ * Before version 7 the protocol name is never null. Version 9+ can tell the leader to skip the assignment (KIP-814).
  */
 
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'

@@ -1,5 +1,6 @@
 /**
- * LeaveGroup: members go, each with an outcome of its own. Before 3 there is one, and its outcome is the answer's.
+ * LeaveGroup: removes members from a group, each with its own result. Before version 3 there is a single member, whose
+ * result is the top-level error.
  */
 
 import type { LeaveRequest } from '../../coordinator/groups/model/requests.ts'

@@ -1,6 +1,6 @@
 /**
- * ListConfigResources: everything that has configs which can be described. 0 asks for client metrics alone, of which there
- * are none; 1+ for the types named, or for all.
+ * ListConfigResources: lists all resources whose configs can be described. Version 0 lists only client metrics, of
+ * which there are none. Version 1+ lists the requested types, or all types.
  */
 
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'

@@ -1,6 +1,6 @@
 /**
- * ListGroups: the groups that the principal may see. 4+ may ask for states and is told them, 5+ for types.
- * Names are compared without regard to case, and nothing has an unknown one.
+ * ListGroups: lists the groups that the principal may see. Version 4+ returns states and can filter by them; version 5+
+ * does the same for types. Filters are case-insensitive, and an unknown name matches nothing.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -32,7 +32,7 @@ export const listGroups = handler({
   failed: (_request, error): ListGroupsResponse => ({ errorCode: kafkaErrors[error], groups: [] }),
 })
 
-/** Who may look at the cluster sees all groups, others those that they may describe. */
+/** A principal with DESCRIBE on the cluster sees all groups. Others see only the groups that they may describe. */
 function visibility({ principal, parts }: RequestContext): (groupId: string) => boolean {
   const { access } = parts
   if (access.check(principal, accessRules.listGroups, clusterResource)) return () => true

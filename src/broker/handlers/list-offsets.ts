@@ -1,9 +1,10 @@
 /**
- * ListOffsets: the offset that belongs to a time, per partition; -1 where no record is that late. The log ends at
- * the high watermark, or with read_committed at the last stable offset.
+ * ListOffsets: returns each partition's first offset at or after a timestamp, or -1 if no record is that recent. The
+ * log ends at the high watermark, or with `read_committed` at the last stable offset.
  *
- * 1+ one offset. 4+ leader epochs. 5+ OFFSET_NOT_AVAILABLE. Times with a meaning of their own: latest and earliest always, 7+ the highest
- * timestamp, 8+ the first offset on disk, 9+ the last one in the object store, 11+ the first that waits to get there.
+ * Version 1+ returns a single offset, 4+ has leader epochs, and 5+ has OFFSET_NOT_AVAILABLE. Special timestamps: latest
+ * and earliest in all versions, the maximum timestamp in 7+, the earliest local offset in 8+, the latest tiered offset
+ * in 9+, and the earliest offset pending upload in 11+.
  */
 import { type LeaderEpoch, noTopicId, type Offset } from '../../base/ids.ts'
 import { isWorthARetry } from '../../engine/api/faults.ts'
@@ -93,7 +94,8 @@ async function list(
   if (timestamp < 0 && version < (firstVersionOf.get(timestamp) ?? Number.POSITIVE_INFINITY)) {
     return failure('UNSUPPORTED_VERSION')
   }
-  // Older clients know another name for it.
+  // If the end offset is not known yet, clients before version 5 get LEADER_NOT_AVAILABLE instead of
+  // OFFSET_NOT_AVAILABLE.
   const end = isCommitted ? partition.lastStableOffset : partition.highWatermark
   if (!partition.isReady || end === null) return failure(version >= 5 ? 'OFFSET_NOT_AVAILABLE' : 'LEADER_NOT_AVAILABLE')
   switch (timestamp) {
@@ -114,7 +116,7 @@ async function list(
   }
 }
 
-/** What lies at or behind `end` the reader may not see yet. */
+/** Awaits a lookup, and ignores a record at or after `end`, which the consumer may not see yet. */
 async function find(looking: Promise<FoundRecord | null>, end: Offset): Promise<Listed> {
   try {
     const record = await looking
@@ -147,7 +149,7 @@ function lastStored(partition: PartitionStore): Listed {
   return end === null || end <= partition.logStartOffset ? nothing : inEpoch(partition, (end - 1) as Offset)
 }
 
-/** Where all is there, it is the next that comes. */
+/** Returns the earliest offset pending upload. If everything is uploaded, that is the next offset to be written. */
 function firstNotStored(partition: PartitionStore): Listed {
   const { tiers, logStartOffset } = partition
   return tiers === null ? nothing : inEpoch(partition, Math.max(tiers.storedEnd ?? 0, logStartOffset) as Offset)

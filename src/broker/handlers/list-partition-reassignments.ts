@@ -1,4 +1,7 @@
-/** ListPartitionReassignments: which partitions move between nodes; of others, and of unknown ones, nothing is said. */
+/**
+ * ListPartitionReassignments: lists the reassignments in progress. Other partitions, including unknown ones, are
+ * omitted.
+ */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'

@@ -1,7 +1,8 @@
 /**
- * ListTransactions: the transactions that this node coordinates. States that Kafka does not know are named; what they stand for is nothing.
+ * ListTransactions: lists the transactions that this node coordinates. State filters that Kafka does not define match
+ * nothing, and are reported as unknown.
  *
- * 1+ may ask for those that run for long, 2+ for ids that match a pattern.
+ * Version 1+ can filter by duration, and 2+ by a pattern for the transactional id.
  */
 import { namePattern } from '../../base/pattern.ts'
 import { apis } from '../../wire/api-keys.ts'

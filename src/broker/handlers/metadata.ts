@@ -1,9 +1,11 @@
 /**
- * Metadata: nodes, topics, partitions and who leads them. A topic that does not exist is made when the client and the broker
- * both allow it; the answer waits until it takes requests, so that the client has a leader the first time.
+ * Metadata: returns brokers, topics, partitions and their leaders. A missing topic is created automatically if both the
+ * client and the broker allow it. The response then waits until the topic is ready, so that the client gets a leader on
+ * its first request.
  *
- * An empty list asks for all topics in 0 and for none from 1 on, where null asks for all. 4+ says whether topics may be
- * made. 10+ answers with topic ids, 12+ also takes them. 8+ tells authorised operations, if asked.
+ * In version 0 an empty list requests all topics. From version 1 it requests none, and null requests all. Version 4+
+ * states whether topics may be created. Version 8+ returns authorized operations on request. Version 10+ returns topic
+ * ids, and 12+ also accepts them.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
@@ -26,9 +28,9 @@ import { NewNames } from '../request/topic-creation.ts'
 type AskedTopic = NonNullable<MetadataRequest['topics']>[number]
 type TopicAnswer = MetadataResponse['topics'][number]
 
-/** How long an answer waits for a topic in the making; the client asks again. */
+/** How long a response waits for a topic that is being created. After that the client retries. */
 const makingMsMax = 5_000
-/** How many topics one request may make; the rest is made when the client asks again. */
+/** Maximum number of topics that one request creates. The rest are created when the client retries. */
 const madePerRequestMax = 1_000
 
 const mayMake: AccessRule = { resource: 'topic', operation: 'CREATE', refusal: 'TOPIC_AUTHORIZATION_FAILED' }
@@ -47,7 +49,8 @@ export const metadata = handler({
   },
 
   failed(request: MetadataRequest, error, context): MetadataResponse | null {
-    // Without topics, and before the error code of 13, a failure would look as if there were no topics.
+    // Before version 13 there is no top-level error code, so a failure without requested topics would look like a
+    // cluster without topics.
     const hasRoom = context.version >= 13 || (request.topics ?? []).length > 0
     return hasRoom ? failure(request, error, context) : null
   },
@@ -60,7 +63,8 @@ function clusterPart(request: MetadataRequest, context: RequestContext) {
     : operationsNotAsked
   const brokers = nodesSeenBy(context)
   const controllerId = controllerSeenBy(context)
-  // Kafka names a live broker during an election too, and kafkajs does not retry without one. Every node accepts the controller's requests.
+  // Report a live broker as controller during an election, as Kafka does, because kafkajs does not retry without one.
+  // Every node accepts controller requests.
   const standIn = brokers.find(({ nodeId }) => nodeId === storage.nodeId) ?? brokers[0]
   return {
     brokers,
@@ -102,7 +106,7 @@ async function askedTopics(
 
 function describeById(id: TopicId, request: MetadataRequest, context: RequestContext): TopicAnswer {
   const topic = findTopic(context, accessRules.metadata, true, '', id)
-  // No name either way: it is what somebody who may not see the topic must not learn.
+  // An error never includes the name, which an unauthorized client must not learn.
   return typeof topic === 'string' ? { ...problem(topic, null), topicId: id } : describe(topic, request, context)
 }
 
@@ -121,7 +125,7 @@ function describeByName(
   return making.allowed ? making.make(name) : making.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
 }
 
-/** The topics that one request makes. */
+/** Creates the missing topics of one Metadata request. */
 class Making {
   readonly allowed: boolean
   readonly #request: MetadataRequest
@@ -142,7 +146,7 @@ class Making {
     this.#newNames ??= new NewNames(storage)
     if (this.#newNames.claim(name) !== null) return this.problem('INVALID_TOPIC_EXCEPTION', name)
     if (++this.#made > madePerRequestMax) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
-    // By this API nobody is refused for his quota: he waits afterwards, as with Kafka.
+    // As in Kafka, automatic creation is never refused because of the quota; the client is only throttled afterwards.
     mayChange(this.#context, apis.metadata, this.#context.parts.configs.settings.partitionsDefault)
     const making = topicMaker.ensure(name, tellOfMade(this.#context))
     const outcome = await within(clock, waitMsWithin(this.#context, makingMsMax), making)
@@ -150,7 +154,10 @@ class Making {
     return this.problem(toldOf(outcome), name)
   }
 
-  /** Its coordinator creates it, with its own settings. Monitors such as Burrow ask for it before any group exists. */
+  /**
+   * Has the coordinator create an internal topic with its own settings. Monitors such as Burrow request the topic
+   * before any group exists.
+   */
   async #makeInternal(name: string): Promise<TopicAnswer> {
     const { storage, groups, transactions, clock } = this.#context.parts
     const coordinator = name === transactionTopicName ? transactions : groups
@@ -160,14 +167,20 @@ class Making {
     return describe(topic, this.#request, this.#context)
   }
 
-  /** Why there is no such topic. What the client may do with it is told all the same: it may be about to make it. */
+  /**
+   * Builds the error entry for a topic that does not exist. It still includes the authorized operations, because the
+   * client may be about to create the topic.
+   */
   problem(error: KafkaErrorName, name: string): TopicAnswer {
     const topicAuthorizedOperations = operationsOn(name, this.#request, this.#context)
     return { ...problem(error, name), isInternal: isInternalTopic(name), topicAuthorizedOperations }
   }
 }
 
-/** What cannot come right is said; all else is told as the topic being made, which makes every client ask again. */
+/**
+ * Maps a failed creation to an error. Permanent errors are passed on. Anything else becomes UNKNOWN_TOPIC_OR_PARTITION,
+ * which every client retries.
+ */
 function toldOf(outcome: CreateOutcome | null): KafkaErrorName {
   switch (outcome?.error) {
     case 'INVALID_REPLICATION_FACTOR':

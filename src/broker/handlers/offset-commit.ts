@@ -1,8 +1,9 @@
 /**
- * OffsetCommit: where a group goes on, each partition with an outcome of its own. Nothing is committed for partitions that
+ * OffsetCommit: commits a group's offsets, each partition with its own result. Nothing is committed for partitions that
  * do not exist.
  *
- * 2-4 say how long the offsets are kept, later the broker does. 10+ names topics by id.
+ * In versions 2 to 4 the request sets the retention time of the offsets; in later versions the broker does. Version 10+
+ * identifies topics by id.
  */
 
 import type { OffsetToCommit } from '../../coordinator/groups/model/requests.ts'
@@ -56,13 +57,14 @@ async function commit(
 }
 
 function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
-  // A generation of a group that does not exist: clients before 9 know that as a wrong generation only.
+  // For a commit with a generation to a group that does not exist, clients before version 9 understand only
+  // ILLEGAL_GENERATION.
   if (error === 'GROUP_ID_NOT_FOUND' && version < 9) return 'ILLEGAL_GENERATION'
   if (error === 'UNKNOWN_TOPIC_OR_PARTITION' && version >= 10) return 'UNKNOWN_TOPIC_ID'
   return error
 }
 
-/** `outcome` is asked for each partition in turn. */
+/** Builds the response. `outcome` is called once for each partition, in request order. */
 function answered(request: OffsetCommitRequest, outcome: () => KafkaErrorName): OffsetCommitResponse {
   return {
     topics: request.topics.map(({ name, topicId, partitions }) => ({

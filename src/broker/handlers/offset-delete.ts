@@ -1,6 +1,6 @@
 /**
- * OffsetDelete: takes back what a group has committed for partitions, each with an outcome of its own: a topic to which the
- * group is subscribed keeps its offsets. What fails for the whole has no partitions in its answer.
+ * OffsetDelete: deletes a group's committed offsets, each partition with its own result. Offsets of a topic to which
+ * the group is subscribed are kept. A response with a top-level error has no partitions.
  */
 
 import { noTopicId } from '../../base/ids.ts'
@@ -50,7 +50,7 @@ export const offsetDelete = handler({
 interface AskedItems {
   readonly name: string
   readonly indexes: readonly number[]
-  /** What is to be taken back, or why it is not. */
+  /** For each partition, the offset to delete or the error that prevents it. */
   readonly items: readonly (TopicPartition | KafkaErrorName)[]
 }
 

@@ -1,10 +1,10 @@
 /**
- * OffsetFetch: what groups have committed. A partition without a commit has offset -1, which is no error, whether or not
- * there is such a partition or such a group.
+ * OffsetFetch: returns groups' committed offsets. A partition without a commit has offset -1 and no error, even if the
+ * partition or the group does not exist.
  *
- * 1 has no error for the whole, so that each partition has it. 2+ may ask for all that a group has. 8+ asks for many groups,
- * each with an outcome of its own. 7+ may ask for stable offsets: what an open transaction may change has an error, and the client
- * comes again (KIP-447). 10+ names topics by id.
+ * Version 1 has no top-level error, so each partition carries it. Version 2+ can request all offsets of a group.
+ * Version 7+ can require stable offsets: an offset that an open transaction may change gets an error, and the client
+ * retries (KIP-447). Version 8+ takes several groups, each with its own result. Version 10+ identifies topics by id.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchOffsetsAnswer, TopicPartition } from '../../coordinator/groups/model/requests.ts'
@@ -37,7 +37,8 @@ export const offsetFetch = handler({
   api: apis.offsetFetch,
 
   async handle(request: OffsetFetchRequest, context): Promise<OffsetFetchResponse> {
-    // A coordinator that was replaced without knowing it would return offsets older than those its successor has accepted.
+    // Catch up first: a coordinator that was replaced without knowing it would return offsets older than those its
+    // successor has accepted.
     const isConfirmed = await context.parts.storage.catchUp()
     return fetchGroups(request, context, isConfirmed)
   },
@@ -72,12 +73,15 @@ async function fetchGroups(
   return { topics: group.topics, errorCode: group.errorCode }
 }
 
-/** Before version 8. */
+/** Returns the single group of a request before version 8. */
 function onlyGroup({ groupId, topics, requireStable }: OffsetFetchRequest): AskedGroup {
   return { groupId, topics, memberId: null, memberEpoch: -1, requireStable }
 }
 
-/** All that a group has is told once in an answer: a few bytes that ask for it again would cost as much as it has. */
+/**
+ * Drops repeated requests for all offsets of the same group. Otherwise a few request bytes could multiply a large
+ * response.
+ */
 function withoutRepeats(groups: OffsetFetchRequest['groups']): OffsetFetchRequest['groups'] {
   const told = new Set<string>()
   return groups.filter(({ groupId, topics }) => topics !== null || (!told.has(groupId) && told.add(groupId)))
@@ -95,7 +99,10 @@ function fetchGroup(
   return asked.topics === null ? fetchAll(asked, context) : fetchAsked(asked, asked.topics, context)
 }
 
-/** Everything that the group has of topics that the principal may see; by id, also only of topics that still exist. */
+/**
+ * Returns all of the group's offsets for topics that the principal may describe. Version 10+ uses topic ids, so it also
+ * omits deleted topics.
+ */
 async function fetchAll(asked: AskedGroup, context: RequestContext): Promise<GroupAnswer> {
   const { principal, version, parts } = context
   const { error, partitions } = await parts.groups.fetchOffsets({ ...asked, partitions: null })
@@ -132,7 +139,10 @@ async function fetchAsked(
   }
 }
 
-/** By name, a topic need not exist: who asks for it learns that nothing is committed. */
+/**
+ * Authorizes a requested topic and resolves its name. A topic requested by name need not exist; it is reported as
+ * having no committed offsets.
+ */
 function nameOf(topic: AskedTopic, context: RequestContext): { name: string } | { error: KafkaErrorName } {
   const rule = topicRules.describe
   if (context.version < 10) {

@@ -1,8 +1,9 @@
 /**
- * OffsetForLeaderEpoch: where a leader epoch ends. A client that has read further than that under it has read what was lost
- * with its writer, and goes back. Of an epoch without records the newest one before it is told instead.
+ * OffsetForLeaderEpoch: returns the end offset of a leader epoch. A client that has read beyond that offset in that
+ * epoch has read records that were lost with their writer, and must seek back. For an epoch without records, the latest
+ * earlier epoch is returned.
  *
- * 2+ checks the leader epoch that the client knows; 3+ says who asks, which changes nothing here.
+ * Version 2+ checks the client's current leader epoch. Version 3+ has a replica id, which tidelog ignores.
  */
 import { noTopicId } from '../../base/ids.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -45,7 +46,8 @@ export const offsetForLeaderEpoch = handler({
 function endOf(asked: AskedPartition, topic: Topic | KafkaErrorName, findLed: PartitionFinder): PartitionAnswer {
   const partition = findLed(topic, asked.partition, asked.currentLeaderEpoch)
   if (typeof partition === 'string') return refused(asked.partition, partition)
-  // It does not know yet how far the log reaches, and a client that is told too little reads again, or passes records over.
+  // A leader that is not ready does not know its log end yet. An end offset that is too low would make the client
+  // reread or skip records.
   if (!partition.isReady) return refused(asked.partition, 'NOT_LEADER_OR_FOLLOWER')
   const { epoch, endOffset } = partition.endOfEpoch(asked.leaderEpoch)
   return { errorCode: kafkaErrors.NONE, partition: asked.partition, leaderEpoch: epoch, endOffset }

@@ -1,12 +1,14 @@
 /**
- * Produce: one record batch per partition, appended in the order in which the request names them. acks=1 is answered when
- * this node's disk has the batches, acks=-1 when the acknowledgement quorum has; each partition has an outcome of its own.
- * A retriable error is shared by that partition's batches that are under way on the connection (`produce-order.ts`).
- * In a cluster a batch goes to whichever node leads its partition (`relay/forwarded-appends.ts`).
- * acks=0 is never answered; when something goes wrong the connection closes, the only way left to say so.
+ * Produce: appends one record batch per partition, in request order, each partition with its own result. With acks=1
+ * the response is sent when the batches are on this node's disk, and with acks=-1 when the acknowledgement quorum has
+ * them. acks=0 gets no response; on an error the connection is closed, which is the only way to signal it.
  *
- * 3-8 fixed lengths, 9+ compact. 5+ log start offset, 7+ zstd, 8+ errors per record and messages, 10+ says who leads instead,
- * 12+ adds partitions to transactions, 13+ topic ids.
+ * A retriable error also applies to that partition's other batches in flight on the connection (`produce-order.ts`). In
+ * a cluster, a batch is forwarded to its partition's leader (`relay/forwarded-appends.ts`).
+ *
+ * Versions 3 to 8 use fixed-size lengths, and 9+ compact ones. Version 5+ has the log start offset, 7+ zstd, 8+
+ * per-record errors and error messages, 10+ leader hints, 12+ implicit addition of partitions to transactions, and 13+
+ * topic ids.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -48,7 +50,10 @@ type Refused = RefusedAppend['error']
 
 const leaderHintsSince = 10
 
-/** A sync takes longer than Kafka's append to the page cache: a client that allows less is given this much all the same. */
+/**
+ * Minimum timeout, applied even if the client sets less, because a sync takes longer than Kafka's append to the page
+ * cache.
+ */
 const waitMsMin = 1_000
 
 const notTheirs: RefusedAppend = {
@@ -63,7 +68,7 @@ export const produce = handler({
   async handle(request: ProduceRequest, context): Promise<ProduceResponse | null> {
     refuseNothing(request, context)
     const { clock, produceOrders } = context.parts
-    // With acks=0 nothing is retried, and the requests of other nodes have no order among each other.
+    // No ordering is needed with acks=0, which is never retried, or for requests from other nodes, which are unordered.
     const hasOrder = request.acks !== 0 && context.connection !== peerConnection
     const appends = new Appends(hasOrder ? produceOrders.of(context.connection) : null)
     const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, waitMsMin))
@@ -109,9 +114,10 @@ export const produce = handler({
 })
 
 /**
- * When a node dies while kafkajs (2.2.4) reads metadata, it may take one node for another from then on: it finds no partitions for the
- * node that leads, sends that node an empty request, and takes the empty answer for the acknowledgement of records that it never sent.
- * A closed connection is an error that it tells. A node by itself cannot be taken for another.
+ * Closes the connection on a produce request without topics, to work around a kafkajs (2.2.4) bug. If a node dies while
+ * kafkajs reads metadata, it can confuse two nodes from then on. It finds no partitions for the leader, sends it an
+ * empty request, and treats the empty response as the acknowledgement of records that it never sent. A closed
+ * connection makes it report an error instead. This cannot happen with a single node.
  */
 function refuseNothing({ topicData, acks }: ProduceRequest, { parts }: RequestContext): void {
   if (topicData.length > 0 || acks === 0 || parts.storage.nodes().length === 1) return
@@ -132,7 +138,7 @@ interface Appended {
   outcome: Outcome
 }
 
-/** Everything here runs before the handler first waits: offsets are given out in the order of the requests. */
+/** Starts a topic's appends. It runs before the handler's first `await`, so offsets are assigned in request order. */
 function appendTopic(
   { name, topicId, partitionData }: AskedTopic,
   request: ProduceRequest,
@@ -185,7 +191,7 @@ function mayUseId({ transactionalId }: ProduceRequest, { parts, principal }: Req
   return transactionalId === null || parts.access.check(principal, accessRules.endTxn, transactionalId)
 }
 
-/** Null if this node appends or refuses the batch by itself, as Kafka does. */
+/** Passes the batch to the relay. Returns null if this node must append or refuse it locally, as Kafka does. */
 function relayBatch(
   { topic, index, records }: { topic: Topic; index: number; records: Rope | null },
   place: BatchPlace | null,
@@ -224,7 +230,7 @@ function conclude(appended: Appended, outcome: Outcome): void {
   if (outcome.error !== 'NONE') appended.place?.refused(outcome)
 }
 
-/** The appends of one request that are underway. */
+/** Tracks the in-flight appends of one request. */
 class Appends {
   readonly #settled = Promise.withResolvers<void>()
   readonly #order: ProduceOrder | null
@@ -243,7 +249,7 @@ class Appends {
     return this.#order?.place(this.#number, topic, index) ?? null
   }
 
-  /** The outcomes are final from here on. Returns a promise if the response must wait. */
+  /** Finalizes the outcomes. Returns a promise if the response must wait. */
   end(topics: readonly TopicAppends[]): Promise<void> | null {
     this.#hasEnded = true
     this.#timer?.cancel()
@@ -255,7 +261,10 @@ class Appends {
     return order.end(this.#number)
   }
 
-  /** The log has all that it was given. A batch that was refused, or that took too long, may still be looked into. */
+  /**
+   * Whether the log has stored all batches, so that the request's memory can be released. A batch that was refused or
+   * timed out may still be read.
+   */
   get areStored(): boolean {
     return this.#underway === 0 && this.#areTaken
   }
@@ -269,7 +278,7 @@ class Appends {
         this.#settle()
       },
       error => {
-        // Only what must stop the process goes on as an error; anything else is this partition's bad luck.
+        // Only a fatal error fails the whole request. Any other error fails just this partition.
         if (isFatal(error)) this.#settled.reject(error)
         if (!this.#hasEnded) appended.outcome = failedAppend
         this.#areTaken = false
@@ -278,7 +287,7 @@ class Appends {
     )
   }
 
-  /** Resolves when all have their outcome, or when the time is over. */
+  /** Resolves when all appends have an outcome, or after `waitMs`. Returns null if none is in flight. */
   settled(clock: Clock, waitMs: number): Promise<void> | null {
     if (this.#underway === 0) return null
     this.#timer = clock.setTimer(waitMs, () => this.#settled.resolve())
@@ -306,7 +315,7 @@ function answerPartition({ index, outcome }: Appended): PartitionAnswer {
   }
   const { error, message } = outcome
   const recordErrors = 'recordErrors' in outcome ? outcome.recordErrors : undefined
-  // Without a log start offset, Java's producer repeats the batch as it is.
+  // With UNKNOWN_PRODUCER_ID and no log start offset, the Java producer would retry the batch unchanged.
   const logStartOffset = error === 'UNKNOWN_PRODUCER_ID' ? 0 : -1
   return { index, errorCode: kafkaErrors[error], baseOffset: -1, logStartOffset, recordErrors, errorMessage: message }
 }

@@ -1,6 +1,7 @@
 /**
- * AlterShareGroupOffsets and DeleteShareGroupOffsets: a share group without members starts partitions anew at an offset, or forgets
- * topics. Both discard delivery counts and due times, and void the locks of workers that take records without being members.
+ * AlterShareGroupOffsets resets partitions of a share group to a new start offset, and DeleteShareGroupOffsets deletes
+ * the group's state for topics. The group must have no members. Both discard delivery counts and due times, and
+ * invalidate the locks of workers that take records without being members.
  */
 import { noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
@@ -19,7 +20,7 @@ import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 
-/** As in Kafka: the partition has no start yet, and `share.auto.offset.reset` decides. */
+/** As in Kafka, -1 leaves the partition without a start offset, so that `share.auto.offset.reset` applies. */
 const noStart = -1
 
 export const alterShareGroupOffsets = handler({
@@ -80,7 +81,7 @@ export const deleteShareGroupOffsets = handler({
   failed: (_request, error) => refused(refusal(error)),
 })
 
-/** Resolves with the number of partitions that changed, when their leaders have been told. */
+/** Applies the resets and notifies the partition leaders. Returns the number of partitions that changed. */
 async function reset(
   { parts: { queueStore } }: RequestContext,
   groupId: string,

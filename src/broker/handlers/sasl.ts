@@ -1,6 +1,6 @@
 /**
- * SaslHandshake and SaslAuthenticate. A client that is told to authenticate hears that there is nothing to authenticate with here,
- * as on a listener of Apache Kafka without SASL, instead of finding the connection closed.
+ * SaslHandshake and SaslAuthenticate on a listener without SASL. As in Apache Kafka, a client that is configured for
+ * SASL gets an error that explains this, instead of a closed connection.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

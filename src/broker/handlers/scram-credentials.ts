@@ -1,6 +1,6 @@
 /**
- * DescribeUserScramCredentials and AlterUserScramCredentials: users and their passwords. Clients salt a password before they send it;
- * what is kept are the keys that follow from that, and nobody is told them.
+ * DescribeUserScramCredentials and AlterUserScramCredentials: manage users and their passwords. Clients send a salted
+ * password. The broker stores only the keys derived from it, and never returns them.
  */
 import { mechanismsByNumber, type User } from '../../cluster/security-state.ts'
 import { credentialOf, iterationsMax, iterationsMin, keyLengthOf } from '../../security/scram.ts'
@@ -70,7 +70,7 @@ export const alterUserScramCredentials = handler({
     for (const user of usersOf(request)) results.push({ user, ...(await alter(user)) })
     return { results }
 
-    /** Users by themselves: what is wrong with one keeps no other from changing. */
+    /** Each user is changed separately, so an error for one does not affect the others. */
     async function alter(user: string): Promise<Result> {
       const removals = request.deletions.filter(({ name }) => name === user)
       const upsertions = request.upsertions.filter(({ name }) => name === user)
@@ -104,7 +104,7 @@ interface Result {
 
 type Upsertion = AlterUserScramCredentialsRequest['upsertions'][number]
 
-/** Apache Kafka's words. */
+/** Validates one user's changes. Returns an error with Apache Kafka's message, or null if they are valid. */
 function whyNot(
   user: string,
   removals: readonly { readonly mechanism: number }[],

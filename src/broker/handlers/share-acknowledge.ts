@@ -1,9 +1,9 @@
 /**
- * ShareAcknowledge: a member of a share group accepts, releases, rejects or renews records that it holds. The acknowledgements of one
- * partition are applied together or not at all, and the response waits until they are durable. It cannot open a share session, but it
- * can close one. It needs READ on the group and on the topics.
+ * ShareAcknowledge: a member of a share group accepts, releases, rejects or renews records that it holds. A partition's
+ * acknowledgements are applied atomically, and the response waits until they are durable. The request can close a share
+ * session but not open one. It needs READ on the group and on the topics.
  *
- * 2+ renewals, and the lock duration in the response.
+ * Version 2+ adds renewals, and the lock duration in the response.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'

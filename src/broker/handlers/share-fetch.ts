@@ -1,9 +1,10 @@
 /**
- * ShareFetch: locks records of a share session's partitions for its member, after applying the acknowledgements that came along. Every
- * partition that a request names joins the session. The response waits up to `maxWaitMs` for the first record; `minBytes` and
- * `batchSize` have no effect. It needs READ on the group and on the topics.
+ * ShareFetch: applies the acknowledgements in the request, and then locks records of the share session's partitions for
+ * the member. Every partition that a request names is added to the session. The response waits up to `maxWaitMs` for
+ * the first record; `minBytes` and `batchSize` have no effect. It needs READ on the group and on the topics.
  *
- * 2+ `record_limit`, and renewals. A request that renews fetches nothing, because the wait could outlast the renewed locks.
+ * Version 2+ adds `record_limit` and renewals. A request that renews locks fetches nothing, because the wait could
+ * outlast the renewed locks.
  */
 import { emptyRope } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -36,10 +37,10 @@ type Fetched = QueuePartition & Acquired
 
 const acquireModes = { wholeBatches: 0, recordLimit: 1 } as const
 
-/** Clients repeat a failed fetch at once. An error that will come again is held back this long, so that they do not spin. */
+/** Clients retry a failed fetch immediately. A persistent error is delayed by this much, so that they do not spin. */
 const errorPauseMs = 100
 
-/** Java's client throws IllegalStateException at any other error of a partition. */
+/** The partition errors that the Java client accepts. It throws IllegalStateException for any other. */
 const partitionErrors: ReadonlySet<KafkaErrorName> = new Set([
   'NONE',
   'NOT_LEADER_OR_FOLLOWER',
@@ -73,7 +74,7 @@ export const shareFetch = handler({
     if (session === 'SHARE_SESSION_LIMIT_REACHED') await pause(context, waitMs, update.connection)
     if (typeof session === 'string') return refusalOf(session)
 
-    // The acknowledgements come first, so that new locks do not run down while the coordinator is slow.
+    // Apply the acknowledgements first, so that new locks do not expire while the coordinator is slow.
     const acknowledged = await acknowledge(session, withRanges, request, context)
     const fetched = request.isRenewAck || session.signal.aborted ? [] : await fetch(session, request, untilMs, context)
     const isNews = ({ error, ranges }: Fetched) => error !== 'NONE' || ranges.length > 0
@@ -138,7 +139,7 @@ async function fetch(
   }
   const elsewhere = fetched.flatMap(one => ledElsewhere(one, context) ?? [])
   const view = elsewhere.length === 0 ? null : ZoneView.of(context)
-  // The client must not be sent to a relay again.
+  // Relays do not forward ShareFetch, so this client's metadata must name the real leaders from now on.
   if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
     context.parts.relaying?.noteRack(context, noRelays)
   if (bytes === 0 && elsewhere.length === 0)
@@ -148,7 +149,7 @@ async function fetch(
 
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
-/** The partition, if it was refused because another node leads it. */
+/** Returns the partition if it was refused because another node leads it, otherwise null. */
 function ledElsewhere({ error, topicId, partition: index }: Fetched, { parts: { storage } }: RequestContext) {
   const partition = error === 'NOT_LEADER_OR_FOLLOWER' ? storage.topicById(topicId)?.partitions[index] : undefined
   return partition !== undefined && partition.leader >= 0 && partition.leader !== storage.nodeId ? partition : null

@@ -1,6 +1,6 @@
 /**
- * ShareGroupDescribe: the state and the members of share groups, each group once. A group is refused as a whole if the client may not
- * describe one of its assigned topics.
+ * ShareGroupDescribe: returns the state and members of share groups. A group that is listed twice is described once. A
+ * whole group is refused if the client may not describe one of its assigned topics.
  */
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
 import { assignorName } from '../../coordinator/groups/share/members.ts'

@@ -14,13 +14,14 @@ import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
-/** Kafka's bound: the length of a UUID as text. */
+/** Kafka's limit: the length of a UUID as text. */
 const memberIdLengthMax = 36
 
 export const shareGroupHeartbeat = handler({
   api: apis.shareGroupHeartbeat,
 
-  // The first response can then assign a topic that was just created through another node.
+  // Wait for the subscribed topics' metadata on a join, so that the first response can assign a topic that was just
+  // created through another node.
   topicsOf: ({ memberEpoch, subscribedTopicNames }) =>
     memberEpoch === joinEpoch ? (subscribedTopicNames ?? []).map(name => ({ name })) : [],
 

@@ -1,4 +1,7 @@
-/** What ShareFetch and ShareAcknowledge have in common: the member, its acknowledgements, and the form of the response. */
+/**
+ * Code shared by ShareFetch and ShareAcknowledge: validating the member, applying its acknowledgements and building the
+ * response.
+ */
 import type { TopicId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -22,10 +25,13 @@ export interface Acknowledged extends QueuePartition {
   readonly error: KafkaErrorName
 }
 
-/** Kafka's bound: the length of a UUID as text. */
+/** Kafka's limit: the length of a UUID as text. */
 const memberIdLengthMax = 36
 const renewType = 4
-/** A consumer that closes does not wait out a coordinator's outage. Its acknowledgements may still become durable. */
+/**
+ * Timeout of a session's final request, so that a closing consumer does not wait through a coordinator outage. Its
+ * acknowledgements may still become durable.
+ */
 const finalMsMax = 5_000
 const noLeader = { leaderId: -1, leaderEpoch: -1 }
 
@@ -43,7 +49,10 @@ export function refusalOf(error: KafkaErrorName, errorMessage: string | null = n
   return { errorCode: kafkaErrors[error], errorMessage, responses: [], nodeEndpoints: [] }
 }
 
-/** Like Kafka, a leader does not ask the coordinator whether the member is in the group. */
+/**
+ * Authorizes and validates the member. As in Kafka, the leader does not ask the coordinator whether the member is in
+ * the group.
+ */
 export function memberOf({ groupId, memberId }: ShareRequest, rule: AccessRule, { parts, principal }: RequestContext) {
   if (groupId === null || groupId === '') return refusalOf('INVALID_REQUEST', 'GroupId must not be empty.')
   if (!parts.access.check(principal, rule, groupId)) return refusalOf(rule.refusal)
@@ -56,7 +65,10 @@ export function topicsOf({ topics }: ShareRequest): NamedTopic[] {
   return topics.map(({ topicId, partitions }) => ({ topicId, partitions: partitions.map(one => one.partitionIndex) }))
 }
 
-/** Each partition once. The ranges of one that is named twice are joined, so that they are still applied together or not at all. */
+/**
+ * Returns the request's partitions without duplicates. The ranges of a partition that is listed twice are merged, so
+ * that they are still applied atomically.
+ */
 export function partitionsOf({ topics }: ShareRequest): NamedPartition[] {
   const named = new Map<string, QueuePartition & { ranges: AcknowledgedRange[] }>()
   for (const { topicId, partitions } of topics) {
@@ -70,7 +82,10 @@ export function partitionsOf({ topics }: ShareRequest): NamedPartition[] {
   return [...named.values()]
 }
 
-/** Why the client cannot read a topic, or NONE. The result remembers the topics of one request. */
+/**
+ * Returns a function that gives the error for reading a topic, or NONE. It caches its results, so use it for one
+ * request only.
+ */
 export function topicChecker(context: RequestContext): (topicId: TopicId) => KafkaErrorName {
   const errors = new Map<TopicId, KafkaErrorName>()
   return topicId => {
@@ -82,8 +97,8 @@ export function topicChecker(context: RequestContext): (topicId: TopicId) => Kaf
 }
 
 /**
- * Applies the acknowledgements before it returns, and resolves when they are durable. A final request then ends its session, which
- * frees the records that are still locked.
+ * Applies the acknowledgements synchronously, and resolves when they are durable. A final request also ends its
+ * session, which releases the records that are still locked.
  */
 export function acknowledge(
   session: ShareSession,
@@ -107,13 +122,16 @@ export function acknowledge(
   return Promise.all(all)
 }
 
-/** The field is not optional in these responses, and its zero value would name node 0. */
+/**
+ * Returns the `currentLeader` field, or -1 values without a hint. The field is mandatory in these responses, and its
+ * zero value would name node 0.
+ */
 export function leaderOf(hints: LeaderHints, error: KafkaErrorName, { topicId, partition }: QueuePartition) {
   const leader = hints.of(error, '', topicId, partition)?.currentLeader ?? noLeader
   return leader.leaderId < 0 ? noLeader : leader
 }
 
-/** Each topic once: Java's client keeps the topics of a response in a set. */
+/** Groups the responses so that each topic appears once, because the Java client keeps a response's topics in a set. */
 export function byTopic<T extends QueuePartition, P>(items: Iterable<T>, responseOf: (item: T) => P) {
   return [...Map.groupBy(items, ({ topicId }) => topicId)].map(([topicId, ofTopic]) => ({
     topicId,

@@ -1,6 +1,6 @@
 /**
- * StreamsGroupDescribe: streams groups, each with an outcome of its own, and once however often it is asked for. It needs DESCRIBE on the
- * group and on the topics of its topology.
+ * StreamsGroupDescribe: describes streams groups, each with its own result. A group that is listed twice is described
+ * once. It needs DESCRIBE on the group and on the topics of its topology.
  */
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
 import { type DescribedStreamsGroup, describe } from '../../coordinator/groups/streams/describe.ts'

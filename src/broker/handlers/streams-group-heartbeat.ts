@@ -1,6 +1,7 @@
 /**
- * StreamsGroupHeartbeat: the one request of a thread of a Kafka Streams application (KIP-1071). It needs READ on the group, and to join,
- * DESCRIBE on the topics of the topology. Missing internal topics are created as if the member had sent CreateTopics.
+ * StreamsGroupHeartbeat: the single membership request of a Kafka Streams thread (KIP-1071). It needs READ on the
+ * group, and a join also needs DESCRIBE on the topology's topics. Missing internal topics are created as if the member
+ * had sent CreateTopics.
  */
 import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
 import { waitingIntervalMs } from '../../coordinator/groups/heartbeat/group.ts'
@@ -76,7 +77,7 @@ async function ask(
   const { groupId, memberEpoch } = request
   const joins = memberEpoch === joinEpoch
   const groupConfigs = groupConfigsOf(parts.storage)
-  // A join that is refused anyway must not raise the feature level, which rules out a downgrade.
+  // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
   if (joins && !groupConfigs.hasLevel && (await parts.groups.describe(groupId)).members.length === 0) {
     const withoutLevel = await groupConfigs.requireLevel()
     if (withoutLevel !== null) return withoutLevel
@@ -90,7 +91,10 @@ async function ask(
   })
 }
 
-/** 0 for the usual heartbeat, so that members stay when the coordinator has no memory for more. */
+/**
+ * Returns the coordinator memory that the heartbeat adds. It is 0 for a routine heartbeat, so that members stay in the
+ * group when memory is full.
+ */
 function addedBytes({ topology, processId, rackId, userEndpoint, clientTags }: StreamsGroupHeartbeatRequest): number {
   const texts = [processId, rackId, userEndpoint?.host, ...(clientTags ?? []).flatMap(({ key, value }) => [key, value])]
   return texts.reduce((sum, text) => sum + (text?.length ?? 0), topology === null ? 0 : topologyBytes(topology))
@@ -105,7 +109,7 @@ async function create(missing: readonly InternalTopic[], context: RequestContext
     assignments: [],
     configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
   }))
-  // In its last version, CreateTopics is refused beyond the quota of partition changes.
+  // Use the latest CreateTopics version, in which a request over the `controller_mutation_rate` quota is refused.
   const asked = { ...context, version: apis.createTopics.versions[1] }
   const response = await createAskedTopics({ topics, timeoutMs: 0, validateOnly: false }, asked)
   return response.topics

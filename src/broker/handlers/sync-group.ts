@@ -1,5 +1,6 @@
 /**
- * SyncGroup: held until the leader has brought the assignment. 5+ must say which protocol is meant.
+ * SyncGroup: the response waits until the group leader has sent the assignment. Version 5+ must state the protocol type
+ * and name.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

@@ -1,9 +1,9 @@
 /**
- * TxnOffsetCommit: where a group goes on if the producer's transaction commits, each partition with an outcome of its own. Until then
- * the offsets are staged.
+ * TxnOffsetCommit: commits a group's offsets in a transaction, each partition with its own result. The offsets are
+ * staged, and take effect only if the transaction commits.
  *
- * 3+ says which member wants it, so that one of the past is turned away (KIP-447). 5+ adds the group's partition to the transaction where
- * AddOffsetsToTxn was not asked before (KIP-890).
+ * Version 3+ identifies the group member, so that a stale member is fenced (KIP-447). Version 5+ adds the group's
+ * offsets partition to the transaction without a prior AddOffsetsToTxn (KIP-890).
  */
 import { noTopicId } from '../../base/ids.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
@@ -63,10 +63,12 @@ async function stage(
 
 function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
   switch (error) {
-    // The coordinator of transactions cannot be reached: the verifier's word for that is one for produce requests.
+    // The transaction coordinator is unreachable. The verifier reports that with an error meant for produce requests,
+    // so translate it.
     case 'NOT_ENOUGH_REPLICAS':
       return 'COORDINATOR_NOT_AVAILABLE'
-    // The transaction before is not over yet: the client comes again, as to a coordinator that loads, which ends producers before 2.0.
+    // The previous transaction has not finished, so the client must retry. Before version 5 it gets
+    // COORDINATOR_LOAD_IN_PROGRESS, except producers before Kafka 2.0, which treat that error as fatal.
     case 'CONCURRENT_TRANSACTIONS':
     case 'COORDINATOR_LOAD_IN_PROGRESS':
       if (version >= 5) return error
@@ -78,7 +80,7 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
   }
 }
 
-/** `outcome` is asked for each partition in turn. */
+/** Builds the response. `outcome` is called once for each partition, in request order. */
 function answered(request: TxnOffsetCommitRequest, outcome: () => KafkaErrorName): TxnOffsetCommitResponse {
   return {
     topics: request.topics.map(({ name, partitions }) => ({

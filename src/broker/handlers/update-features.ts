@@ -1,6 +1,7 @@
 /**
- * UpdateFeatures: each feature has the level that it has here, and to ask for that is no mistake. A request for another, or for a feature
- * that there is not, is refused as a whole, as by Apache Kafka. Before 2 each feature is answered for besides.
+ * UpdateFeatures: feature levels are fixed, so only a request for the current levels succeeds. As in Apache Kafka, a
+ * request with another level or an unknown feature is refused as a whole. Before version 2 the response also has a
+ * result for each feature.
  */
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

@@ -1,6 +1,7 @@
 /**
- * WriteTxnMarkers: how transactions ended, for the partitions that this node leads. Coordinators send it to each other's nodes, and
- * `kafka-transactions abort` for what hangs. A partition that takes long is answered with REQUEST_TIMED_OUT; to ask again does no harm.
+ * WriteTxnMarkers: writes commit or abort markers to partitions that this node leads. Transaction coordinators send it,
+ * and so does `kafka-transactions abort` for a hanging transaction. A slow partition gets REQUEST_TIMED_OUT, and a
+ * retry is safe.
  */
 
 import { within } from '../../engine/api/deadline.ts'
@@ -17,7 +18,7 @@ export const writeTxnMarkers = handler({
 
   async handle({ markers }: WriteTxnMarkersRequest, { parts, principal }): Promise<WriteTxnMarkersResponse> {
     const rule = accessRules.writeTxnMarkers
-    // `kafka-transactions abort` is for administrators.
+    // Also accept ALTER on the cluster, so that administrators can run `kafka-transactions abort`.
     const isAllowed = [rule, accessRules.electLeaders].some(each =>
       parts.access.check(principal, each, clusterResource),
     )

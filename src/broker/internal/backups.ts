@@ -1,7 +1,7 @@
 /**
- * Backups over the Kafka port (`tidelog backup`): a client begins one, hears which files there are, reads them by their numbers in that
- * list, and ends it. It names no path, and gets nothing but what the list has. What it gets is everything that the node has, so it
- * must be allowed what the nodes of a cluster may do with each other.
+ * Backup requests on the Kafka port (`tidelog backup`). A client begins a backup, lists its files, reads them by their
+ * index in that list, and ends it. The client never supplies a path, so it can read only the listed files. A backup
+ * contains all of the node's data, so it requires CLUSTER_ACTION, the permission for requests between nodes.
  */
 import type { Backups, Refusal } from '../../backup/backups.ts'
 import { ropeOf } from '../../base/rope.ts'
@@ -25,7 +25,7 @@ import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
-/** `refusal` says why there is nothing else in an answer. */
+/** Fields of every response. If `refusal` is set, it gives the reason and the other fields are empty. */
 const outcome = { errorCode: int16, refusal: nullableString }
 
 export const beginBackupApi = peerApi(
@@ -47,7 +47,7 @@ export const beginBackupApi = peerApi(
       nodes: int32,
       files: int32,
       hasDisklessTopics: tagged(0, 0, bool, false),
-      /** The URL of the store to copy instead. No backup has begun then. */
+      /** Set by a stateless node: the URL of the object store to copy instead. No backup has begun in that case. */
       statelessStore: tagged(1, 0, string, ''),
     },
   }),
@@ -61,7 +61,10 @@ export const listBackupApi = peerApi(
     ...peerTable('listBackup'),
     body: {
       ...outcome,
-      /** `end` is -1 for all of a file that never changes any more; else zeros follow it up to `bytes`. */
+      /**
+       * `end` is -1 for an immutable file, which is read whole. Otherwise the data ends at `end`, and zeros follow up
+       * to `bytes`.
+       */
       files: array(struct({ path: string, end: int64, bytes: int64 })),
     },
   }),
@@ -82,7 +85,10 @@ export const readBackupApi = peerApi(
     ...peerTable('readBackup'),
     body: {
       ...outcome,
-      /** Of the first of those that were wanted; `end` is -1 where a file is not missed. */
+      /**
+       * Pieces for as many of the requested files as fit, in order. `end` is -1 for a deleted file that the backup does
+       * not need.
+       */
       pieces: array(struct({ file: int32, position: int64, end: int64, checksum: uint32, bytes: records })),
     },
   }),
@@ -106,7 +112,7 @@ const handlers: readonly Handler[] = [
       return { ...done, clusterId, statelessStore: parts.configs.facts?.().get('tidelog.store.url') ?? '' }
     const begun = await backups.begin()
     if ('refusal' in begun) return refused(begun)
-    // Whoever was killed needs it no more.
+    // End the backup when the connection closes, for example because the client was killed.
     const onGone = () => void backups.end(begun.id)
     if (connection.signal.aborted) onGone()
     else connection.signal.addEventListener('abort', onGone, { once: true })
@@ -136,7 +142,7 @@ const handlers: readonly Handler[] = [
     return { ...done, pieces: pieces.map(piece => ({ ...piece, bytes: ropeOf(piece.bytes) })) }
   }),
   backupHandler(endBackupApi, async (backups, { backup }) => {
-    // The client has all, and need not wait until what was kept for it is gone.
+    // The client has all the data, and need not wait until the kept files are deleted.
     void backups.end(backup)
     return done
   }),

@@ -1,6 +1,7 @@
 /**
- * Records of which no replica is left or all are corrupt, and an operator's word that gives them up (`tidelog cluster give-up`). Any node answers. Nothing is
- * ever given up without that word: until then readers get an error there, and health is failing.
+ * The request behind `tidelog cluster give-up`. It lists records whose replicas are all lost or corrupt, and gives them
+ * up if the operator accepts the loss. Any node serves it. Records are never given up automatically: until the operator
+ * does so, reads of them fail and the cluster is unhealthy.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Command } from '../../cluster/commands.ts'
@@ -31,7 +32,7 @@ import { handler } from '../request/handler.ts'
 const request = message({
   name: 'GiveUpRequest',
   ...peerTable('giveUp'),
-  /** Of all topics where none is named, of all partitions with -1. */
+  /** A null `topic` selects all topics, and a `partition` of -1 all partitions. */
   body: { topic: nullableString, partition: int32, acceptsLoss: bool },
 })
 const response = message({
@@ -40,7 +41,10 @@ const response = message({
   body: {
     errorCode: int16,
     errorMessage: nullableString,
-    /** An end of -1: the open segment, which cannot be given up. `isCorrupt`: a whole segment, some of whose records are valid. */
+    /**
+     * An `end` of -1 marks the open segment, which cannot be given up. With `isCorrupt`, the range is a whole segment
+     * in which some records are still valid.
+     */
     ranges: array(
       struct({
         topic: string,
@@ -56,7 +60,7 @@ const response = message({
 })
 export const giveUpApi = peerApi('GiveUp', request, response)
 
-/** Of one command, and commands under way at a time. */
+/** Maximum number of segments per metadata command, and of commands in flight. */
 const segmentsMax = 10_000
 const proposalsMax = 64
 
@@ -90,7 +94,7 @@ export const giveUpHandler = handler({
     }
     const lost = lostIn(topics, index)
     lost.push(...corruptIn(topics, index, (await storage.health?.askNodes())?.corruption.segments ?? []))
-    // Valid records go with a corrupt segment, so the operator has to name its partition.
+    // Giving up a corrupt segment also drops its valid records, so the operator must name its partition.
     const due = lost.filter(({ isCorrupt }) => !isCorrupt || (name !== null && index >= 0))
     const why = acceptsLoss ? await giveUp(due, context) : null
     const ranges = lost.map(one => ({
@@ -116,7 +120,7 @@ function lostIn(topics: readonly Topic[], index: number): Lost[] {
   )
 }
 
-/** Without segments that are listed as lost. */
+/** Returns the corrupt segments with unreadable records, except those that are already listed as lost. */
 function corruptIn(topics: readonly Topic[], index: number, corrupt: readonly CorruptSegment[]): Lost[] {
   const named = new Map(topics.map(topic => [topic.name, topic]))
   return corrupt.flatMap(({ topic, partition: at, segment: { id, base, end, bytes }, unreadable }) => {
@@ -131,7 +135,7 @@ function offsetsOf({ topic, partition, range: { base, end, bytes } }: Lost) {
   return { topic, partition: partition.index, start: base, end, bytes }
 }
 
-/** Null when all sealed ones are given up; else why the first is not. */
+/** Gives up the sealed ranges. Returns null on success, or the reason for the first failure. */
 async function giveUp(lost: readonly Lost[], context: RequestContext): Promise<string | null> {
   const { health } = context.parts.storage
   const sealed = lost.filter(({ range }) => range.end !== null)

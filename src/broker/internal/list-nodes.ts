@@ -1,5 +1,6 @@
 /**
- * Tells the command line what Metadata hides: the storage nodes, and on a shared listener all nodes, the leaders and the node that responds.
+ * Gives the command line the details that Metadata hides: the storage nodes and, on a shared listener, all nodes, the
+ * real leaders and the responding node's id.
  */
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
@@ -19,7 +20,7 @@ export const listNodesApi = peerApi(
     body: {
       errorCode: int16,
       controllerId: int32,
-      /** Those that are up. `httpHost` is empty for a node without an HTTP listener. */
+      /** The nodes that are up. `httpHost` is empty for a node without an HTTP listener. */
       nodes: array(
         struct({
           nodeId: int32,

@@ -1,10 +1,10 @@
-/** Tells the node that reports the cluster's health what only this node knows. */
+/** Reports this node's local health details to the node that assembles the cluster's health. */
 import type { Storage } from '../../engine/api/storage.ts'
 import { nodeHealthApi } from '../../engine/health/node-health.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
-/** Corrupt replicas in one response. Those with unreadable records come first. */
+/** Maximum number of corrupt replicas per response. Replicas with unreadable records are listed first. */
 const listedMax = 10_000
 
 export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive' | 'health' | 'diskless'>): Handler {

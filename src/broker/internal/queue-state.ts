@@ -66,7 +66,7 @@ function portionResponse(outcome: Portion | Refused) {
   return { errorCode: kafkaErrors[error], errorMessage: message, ownerEpoch: -1, starter: 0, parts: [], nextPage: -1 }
 }
 
-/** A request that timed out is repeated. */
+/** Maps a timeout to an error that the partition leader retries. */
 function forLeader(error: KafkaErrorName): KafkaErrorName {
   return error === 'REQUEST_TIMED_OUT' ? 'COORDINATOR_NOT_AVAILABLE' : error
 }

@@ -1,4 +1,7 @@
-/** The requests of `tidelog queue`, for what Kafka's APIs lack. Any node serves them, under the client's ACLs. */
+/**
+ * The requests of `tidelog queue`, for operations that Kafka's APIs lack. Any node serves them, under the client's
+ * ACLs.
+ */
 import type { Offset } from '../../base/ids.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

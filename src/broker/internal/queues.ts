@@ -1,4 +1,4 @@
-/** The requests with which other nodes use the queues that this node leads (`broker/queues/messages.ts`). */
+/** Handles other nodes' requests for the queue partitions that this node leads (`broker/queues/messages.ts`). */
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
 import type { NodeQueues } from '../queues/node-queues.ts'

@@ -1,4 +1,4 @@
-/** The requests of `engine/api/recovery-requests.ts` as a broker serves them. Recovering takes ALTER on the cluster. */
+/** Handles the requests defined in `engine/api/recovery-requests.ts`. Recovery requires ALTER on the cluster. */
 
 import { recoverClusterApi, refusalOf, surveyApi } from '../../engine/api/recovery-requests.ts'
 import type { RecoveryService, Survivors } from '../../engine/api/services.ts'

@@ -1,6 +1,6 @@
 /**
- * The request behind `tidelog topic config --replication-factor` and `--unassign`. Kafka's protocol changes the number of replicas only by
- * naming nodes, and an assigned partition is never balanced.
+ * The request behind `tidelog topic config --replication-factor` and `--unassign`. Kafka's protocol can change the
+ * number of replicas only by assigning specific nodes, and tidelog never rebalances a manually assigned partition.
  */
 
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
@@ -11,7 +11,7 @@ import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { handler } from '../request/handler.ts'
 import { factorProblem, fewReplicasProblem } from '../request/replica-placement.ts'
 
-/** In place of a replication factor. */
+/** Value of `replicationFactor` that leaves it unchanged. */
 export const keepsFactor = -1
 
 export const replicateTopicApi = peerApi(
@@ -24,7 +24,10 @@ export const replicateTopicApi = peerApi(
   message({
     name: 'ReplicateTopicResponse',
     ...peerTable('replicateTopic'),
-    /** `hasChanged`: the number of replicas; that removes the assignments too. `assigned`: partitions that had one before the request. */
+    /**
+     * `hasChanged` is true if the number of replicas changed, which also removes manual assignments. `assigned` is the
+     * number of partitions that had an assignment before the request.
+     */
     body: { errorCode: int16, errorMessage: nullableString, hasChanged: bool, assigned: int32 },
   }),
 )
@@ -42,7 +45,7 @@ export const replicateTopicHandler = handler({
     const rule = accessRules.alterPartitionReassignments
     if (!access.check(principal, rule, clusterResource))
       return refused(rule.refusal, 'this needs an ACL that allows ALTER on the cluster')
-    // Old metadata could make a change look unnecessary.
+    // Catch up first, because stale metadata could make the change look unnecessary.
     if (!(await storage.catchUp())) return refused('REQUEST_TIMED_OUT', 'the broker cannot reach the controller')
     const topic = storage.topicByName(name)
     if (topic === undefined) return refused('UNKNOWN_TOPIC_OR_PARTITION', 'there is no such topic')
@@ -51,7 +54,7 @@ export const replicateTopicHandler = handler({
     if (problem !== null) return refused('INVALID_REPLICATION_FACTOR', problem)
     const counts = topic.partitions.flatMap(({ assignment = [] }) => (assignment.length > 0 ? [assignment.length] : []))
     const isNewFactor = isGiven && factor !== topic.replicationFactor
-    // A partition may be assigned to more or fewer nodes than its topic has replicas.
+    // A partition's manual assignment may have more or fewer nodes than the topic's replication factor.
     const hasChanged = isNewFactor || (isGiven && counts.some(count => count !== factor))
     let outcome: ChangeOutcome | undefined
     if (isNewFactor) outcome = await storage.replicate(topic.id, factor)

@@ -1,6 +1,6 @@
 /**
- * What the sweep of the object store has found, and the word that lets it go on where it stopped (`tidelog store sweep`). The node that leads
- * the cluster's metadata sweeps, and only it can say.
+ * The request behind `tidelog store sweep`. It returns the results of the object store's sweep for orphaned objects,
+ * and with `goOn` resumes a sweep that has stopped. Only the controller sweeps, so only it has these results.
  */
 
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
@@ -19,9 +19,9 @@ const response = message({
     isLeader: bool,
     orphans: int32,
     removed: int32,
-    /** Why nothing is deleted any more. */
+    /** Why the sweep has stopped deleting, or null. */
     stopped: nullableString,
-    /** Some of what it stopped at. */
+    /** Examples of the objects that made the sweep stop. */
     examples: array(string),
   },
 })

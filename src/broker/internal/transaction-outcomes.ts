@@ -1,4 +1,7 @@
-/** Tells a partition leader which of the transactions that a restore left open were committed, and which of its open ones a coordinator knows. */
+/**
+ * Handles two questions from partition leaders to transaction coordinators: which transactions left open by a restore
+ * were committed, and which open transactions the coordinator knows.
+ */
 
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import { outcomesApi } from '../../coordinator/transactions/dangling-transactions.ts'

@@ -1,6 +1,7 @@
 /**
- * Queues as HTTP, the text protocol and embedding programs use them: at any node, under the caller's ACLs and quotas. A queue is a
- * share group on a topic. Outcomes are values; a rejection is a broken invariant or a broken disk.
+ * The queue API for HTTP, the text protocol and embedding programs. It works at any node, under the caller's ACLs and
+ * quotas. A queue is a share group on a topic. Errors are returned as values; a rejected promise means an invariant
+ * violation or a disk failure.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -8,20 +9,25 @@ import type { KafkaRecord } from '../../wire/records.ts'
 
 export interface Queues {
   /**
-   * Locks records at one leader. Resolves as soon as there is one, or with none after `waitMs`. Needs READ on the group and on the
-   * topic. Charges `consumer_byte_rate`; the caller waits for what it owes, as after a read.
+   * Locks records at one leader. Resolves as soon as a record is available, or with none after `waitMs`. Needs READ on
+   * the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller must apply the throttle time.
    */
   take(request: TakeRequest): Promise<Outcome<Taken>>
-  /** One result for each acknowledgement, in order, when all are durable. Needs READ on the group and on the topic. */
+  /**
+   * Resolves when all acknowledgements are durable, with one result for each, in order. Needs READ on the group and on
+   * the topic.
+   */
   acknowledge(
     groupId: string,
     topic: string,
     acknowledgements: readonly Acknowledgement[],
   ): Promise<Outcome<{ readonly results: readonly Outcome<Acknowledged>[] }>>
   /**
-   * All partitions of the topic; without one, of every topic that the group has used and the caller may describe. Needs DESCRIBE on
-   * the group. A `scrape` waits only so long for leaders, and loads no queue at a leader that is short of memory.
-   * `hasBegun`: the group has stored state for one of these topics.
+   * Returns the counts of all partitions of `topic`. Without a topic, it covers every topic that the group has used and
+   * the caller may describe. Needs DESCRIBE on the group.
+   *
+   * With `scrape` (for metrics), it waits at most `scrape.waitMs` for leaders, and a leader that is short of memory
+   * loads no queue for it. `hasBegun` is true if the group has stored state for one of the topics.
    */
   describe(
     groupId: string,
@@ -29,8 +35,8 @@ export interface Queues {
     scrape?: Scrape,
   ): Promise<Outcome<{ readonly partitions: readonly QueueDescription[]; readonly hasBegun: boolean }>>
   /**
-   * Makes the records that the group's dead letters name unfinished again, with a delivery count of 0. Each letter is retried once.
-   * Needs READ on the group, on its dead-letter topic and on the topics that the letters name.
+   * Requeues the records that the group's dead letters refer to, with a delivery count of 0. Each dead letter is
+   * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics.
    */
   retry(groupId: string): Promise<Outcome<Retried>>
 }
@@ -53,19 +59,25 @@ export function failure(error: KafkaErrorName, message: string): Failure {
 export interface TakeRequest {
   readonly groupId: string
   readonly topic: string
-  /** 1 when left out; more than 10,000 count as 10,000. */
+  /** Default: 1. Capped at 10,000. */
   readonly recordsMax?: number
-  /** About; at least one record comes, however large. 1 MiB when left out. */
+  /** Approximate limit; at least one record is returned, however large. Default: 1 MiB. */
   readonly bytesMax?: number
-  /** 0 when left out. */
+  /** Default: 0. */
   readonly waitMs?: number
-  /** Ends the wait. Records that were locked for the caller meanwhile are freed, without a failed delivery. */
+  /**
+   * Ends the wait. Records that were already locked for the caller are released, which does not count as a failed
+   * delivery.
+   */
   readonly signal?: AbortSignal
 }
 
 export interface Taken {
   readonly records: readonly TakenRecord[]
-  /** For a caller that could not send the records on: frees their locks, without backoff and without a failed delivery. */
+  /**
+   * Releases the locks if the caller could not deliver the records to its client. There is no backoff, and it does not
+   * count as a failed delivery.
+   */
   readonly giveBack: () => void
 }
 
@@ -81,10 +93,13 @@ export interface TakenRecord extends KafkaRecord {
 export const acknowledgementTypes = ['accept', 'release', 'reject', 'renew'] as const
 export type AcknowledgementType = (typeof acknowledgementTypes)[number]
 
-/** Fails with INVALID_RECORD_STATE if the lock is lost, and with INVALID_REQUEST if the text is no receipt. */
+/** Fails with INVALID_RECORD_STATE if the lock is lost, and with INVALID_REQUEST if the receipt is malformed. */
 export interface Acknowledgement {
   readonly receipt: string
-  /** `giveBack` is for a record that never reached a worker: it frees the lock, without backoff and without a failed delivery. */
+  /**
+   * `giveBack` is for a record that never reached a worker. It releases the lock without backoff, and does not count as
+   * a failed delivery.
+   */
   readonly type: AcknowledgementType | 'giveBack'
   /** With `release`: replaces the group's backoff. */
   readonly delayMs?: number
@@ -106,29 +121,32 @@ export interface QueueDescription {
 export interface QueueCounts {
   /** The lowest unfinished offset. */
   readonly startOffset: Offset
-  /** Includes the offsets that the queue has not read yet, some of which may turn out to be delayed, blocked or no records. */
+  /**
+   * Includes the offsets that the queue has not read yet. Some of them may turn out to be delayed or blocked, or to
+   * hold no record.
+   */
   readonly ready: number
   readonly locked: number
   readonly delayed: number
-  /** Waiting for an earlier record with the same key. */
+  /** Records that wait for an earlier record with the same key. */
   readonly blocked: number
-  /** Rejected or out of deliveries, and not retried since. */
+  /** Records that were rejected or reached the delivery limit, and were not retried since. */
   readonly dead: number
-  /** Deleted by retention before they were finished. */
+  /** Records that retention deleted before they were finished. */
   readonly expired: number
   /** Age of the first record that is unfinished and not delayed; 0 if there is none, null if its time is unknown. */
   readonly oldestAgeMs: number | null
-  /** Dead records whose letters are not written yet. */
+  /** Dead records that are not yet written to the dead-letter topic. */
   readonly deadLettersWaiting: number
-  /** Why they cannot be written; null if nothing has failed. */
+  /** Why dead letters cannot be written, or null if nothing has failed. */
   readonly deadLetterProblem: string | null
-  /** Delay headers that were no number, since the leader loaded the queue. */
+  /** Number of delay headers with a non-numeric value since the leader loaded the queue. */
   readonly badDelayHeaders: number
 }
 
 export interface Retried {
-  /** Records that are unfinished again. */
+  /** Number of records that were requeued. */
   readonly retried: number
-  /** Letters whose record was deleted, or is unfinished already. */
+  /** Number of dead letters whose record was deleted or is already requeued. */
   readonly skipped: number
 }

@@ -1,7 +1,7 @@
 /**
- * Reads partitions for queues, and keeps what it read for a few seconds: workers take the records of a batch one by one, and must not
- * each read and decompress all of it. All groups share it. Committed batches change only if a partition
- * loses its tail, so what was read in a former leader epoch is not used.
+ * Reads partitions for queues and caches the batches for a few seconds. Workers take a batch's records one by one, and
+ * should not each read and decompress the whole batch. All groups share the cache. Committed batches change only if a
+ * partition loses its tail, so entries from an earlier leader epoch are not used.
  */
 import type { Offset } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -14,18 +14,24 @@ import { hiddenBy } from '../records/decode-records.ts'
 import { type Found, readInOrder, wantedFrom } from '../records/fetch-read.ts'
 import { firstWhere, QueueBatch } from './queue-batch.ts'
 
-/** What one read covered. Offsets outside its batches hold no record: markers, aborted transactions, gaps from compaction. */
+/**
+ * The offset range that one read covered. Offsets in it that are outside `batches` hold no record: they are markers,
+ * aborted transactions or gaps from compaction.
+ */
 export interface BatchRange {
   readonly from: number
   readonly to: number
   readonly batches: readonly QueueBatch[]
 }
 
-/** `late`: the object store has not delivered yet. `empty`: the partition gave nothing, and no reason. */
+/**
+ * Why a read returned no batches. `late`: the object store has not delivered them yet. `empty`: the partition returned
+ * neither records nor an error.
+ */
 export type ReadMiss = Exclude<KafkaErrorName, 'NONE'> | 'late' | 'empty'
 
 interface Entry extends BatchRange {
-  /** The entries of its partition and isolation level: ascending and disjoint. */
+  /** All cache entries of the same partition and isolation level, ascending and disjoint. */
   readonly siblings: Entry[]
   readonly readAtMs: number
   bytes: number
@@ -38,7 +44,7 @@ interface EpochEntries {
 
 const bytesMax = 32 << 20
 const keepMs = 5_000
-/** Estimates of the memory besides the stored bytes. */
+/** Estimated memory overhead, in addition to the stored bytes. */
 const entryBytes = 1024
 const batchBytes = 400
 const recordBytes = 16
@@ -48,7 +54,7 @@ export class BatchCache {
   readonly #compute: Compute
   readonly #uncommitted = new WeakMap<PartitionStore, EpochEntries>()
   readonly #committed = new WeakMap<PartitionStore, EpochEntries>()
-  /** The oldest first. */
+  /** All entries, oldest first. */
   readonly #entries = new Set<Entry>()
   #bytes = 0
 
@@ -63,7 +69,7 @@ export class BatchCache {
     return entry !== undefined && entry.from <= offset ? entry : null
   }
 
-  /** A range that includes `offset`, which must be readable at that isolation level. */
+  /** Reads and caches a range that includes `offset`, which must be readable at that isolation level. */
   async read(
     partition: PartitionStore,
     isCommitted: boolean,
@@ -83,7 +89,7 @@ export class BatchCache {
     }
   }
 
-  /** Makes the records of a compressed batch of the range available. */
+  /** Decompresses a batch of the range, and counts the result towards the cache's size. */
   async decompress(range: BatchRange, batch: QueueBatch): Promise<void> {
     const bytes = await batch.decompress(this.#compute)
     const entry = range as Entry
@@ -93,7 +99,10 @@ export class BatchCache {
     this.trim(entry)
   }
 
-  /** Evicts what is old, and the oldest beyond the limit. `kept` stays, so that a batch above the limit is still read only once. */
+  /**
+   * Evicts expired entries, and the oldest ones while the cache is over its limit. `kept` is never evicted, so that
+   * even a batch larger than the limit is read only once.
+   */
   trim(kept?: BatchRange): void {
     const oldMs = this.#clock.monotonicMs() - keepMs
     for (const entry of this.#entries) {
@@ -110,7 +119,7 @@ export class BatchCache {
   }
 
   #add(siblings: Entry[], offset: number, { records, aborted = [] }: Found): BatchRange | ReadMiss {
-    // A copy, because the log reuses its memory.
+    // Copy the bytes, because the log reuses its memory.
     const bytes = Buffer.concat(records.chunks, records.length)
     const place = firstWhere(siblings, ({ to }) => to > offset)
     const limit = siblings[place]?.from ?? Number.POSITIVE_INFINITY
@@ -149,7 +158,7 @@ export class BatchCache {
   }
 }
 
-/** The first batch of the range that ends behind the offset. It may begin behind it, too. */
+/** Returns the range's first batch that ends after `offset`. The batch may also begin after it. */
 export function batchFrom({ batches }: BatchRange, offset: number): QueueBatch | undefined {
   return batches[firstWhere(batches, ({ end }) => end > offset)]
 }

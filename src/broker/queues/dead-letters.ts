@@ -1,9 +1,10 @@
 /**
- * Dead letters (KIP-1191). The core marks a record as dead durably, the letter is appended, and then the record is finished: a crash may
- * double a letter, and never loses one. A letter that cannot be written waits, and the problem is reported.
+ * Writes dead letters (KIP-1191). The core first marks a record as dead durably, then the dead letter is appended, and
+ * then the record is finished. A crash may therefore duplicate a dead letter but never loses one. If the append fails,
+ * the dead letter stays pending and the problem is reported.
  *
- * As in Kafka, the broker writes letters under no principal. Whoever configures a group can only direct them to a topic whose name has the
- * required prefix and whose own config allows it.
+ * As in Kafka, the broker writes dead letters without a principal. To keep that safe, a group's config can only name a
+ * topic that has the required prefix and whose own config allows dead letters.
  */
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
 import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
@@ -24,7 +25,7 @@ import { lettersRemedy } from './trouble.ts'
 export interface DeadLetterParts {
   readonly storage: Storage
   readonly clock: Clock
-  /** Reaches the partition's leader. */
+  /** Appends at the partition's leader, which may be another node. */
   append(topic: Topic, partition: PartitionStore, records: readonly RecordDraft[]): Promise<AppendOutcome>
   createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<Outcome>
   report(what: string): void
@@ -43,7 +44,7 @@ interface Source {
   settle(): void
 }
 
-/** The record that a letter stands for. */
+/** Identifies the original record of a dead letter. */
 export interface LetterAddress {
   readonly groupId: string
   readonly topic: string
@@ -55,12 +56,13 @@ export interface LetterAddress {
 
 const headerPrefix = '__dlq.errors.'
 /**
- * Kafka's headers cannot tell a record from a later one with its offset, in a topic that was created again or has lost its tail. Nor do they
- * say whether the queue was reset since.
+ * tidelog's own header, with the topic id, leader epoch and owner epoch. Kafka's headers cannot distinguish a record
+ * from a later one at the same offset, in a topic that was recreated or has lost its tail. Nor do they show whether the
+ * queue was reset since.
  */
 const originHeader = 'tidelog-origin'
 const enableConfig = 'errors.deadletterqueue.group.enable'
-/** Kafka's words, which programs that read letters may compare. */
+/** Kafka's exact messages, because consumers of dead letters may match on them. */
 const causeTexts: Record<DeadCause, string> = {
   rejected: 'Offset rejected by client.',
   deliveryLimit: 'Offset delivery count exceeded the threshold.',
@@ -128,7 +130,8 @@ export class DeadLetterWriter {
       const record = config.deadLetters.copiesRecord ? await this.#original(letter) : null
       if (typeof record === 'string') return `The record at offset ${letter.offset} cannot be read: ${record}.`
       const copy = this.#draft(letter, record)
-      // A letter without the copy still names the record, and a retry needs no more.
+      // If the copied record is too large, omit its content. The dead letter still identifies the record, which is all
+      // that a retry needs.
       const draft = bytesOf(copy) > letterBytesMax ? this.#draft(letter, null) : copy
       bytes += bytesOf(draft)
       if (drafts.length > 0 && bytes > Math.min(letterBytesMax, batchBytesMax)) break
@@ -152,7 +155,7 @@ export class DeadLetterWriter {
     }
   }
 
-  /** The topic for the letters, or why there is none. */
+  /** Returns the dead-letter topic, creating it if allowed, or the reason why it cannot be used. */
   async #target({ topic: name, requiredPrefix, createsTopic }: DeadLetterConfig): Promise<Topic | string> {
     const { storage } = this.#parts
     if (name === this.#topicName) return `The dead-letter topic ${name} is the topic that the records come from.`
@@ -192,7 +195,7 @@ export class DeadLetterWriter {
   }
 }
 
-/** Null for a record that is no dead letter. */
+/** Parses a dead letter's headers. Returns null for a record that is not a dead letter. */
 export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
   const text = (name: string) => factIn(headers, name)
   const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
@@ -207,8 +210,8 @@ export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
 }
 
 /**
- * Tells whether a letter no longer stands for a dead job: its record is gone and another may have its offset, or a reset has delivered the
- * record again. `queues` are the group's.
+ * Returns a predicate for outdated dead letters. One is outdated if its record is gone, so that another may have its
+ * offset, or if a reset has made the record deliverable again. `queues` are the summaries of the group's queues.
  */
 export function outdatedAmong(queues: readonly StoredSummary[]): (topic: Topic, letter: LetterAddress) => boolean {
   const restarts = new Map(queues.map(queue => [`${queue.topicId} ${queue.partition}`, queue.restarts]))
@@ -221,7 +224,7 @@ export function outdatedAmong(queues: readonly StoredSummary[]): (topic: Topic, 
   }
 }
 
-/** Why the letter's record is dead, as the letter says. */
+/** Returns the delivery count and the failure reason from a dead letter's headers. */
 export function causeOf({ headers }: KafkaRecord): { readonly deliveries: number | null; readonly reason: string } {
   const count = factIn(headers, 'delivery.count')
   return {
@@ -234,7 +237,7 @@ function factIn(headers: KafkaRecord['headers'], name: string): string {
   return headers.findLast(({ key }) => key === headerPrefix + name)?.value?.toString() ?? ''
 }
 
-/** At least what it takes in a batch. */
+/** Returns an upper bound on the record's encoded size in a batch. */
 function bytesOf({ key, value, headers = [] }: RecordDraft): number {
   let bytes = recordOverheadBytes + Buffer.byteLength(key ?? '') + Buffer.byteLength(value ?? '')
   for (const [name, content] of headers)

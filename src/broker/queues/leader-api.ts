@@ -8,13 +8,14 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export interface LeaderQueues {
   /**
-   * Locks records for a member, in the order of `partitions` until a limit is reached. Waits up to `waitMs` while no partition has
-   * records or an error. One result for each partition, in order. Nothing stays locked if the signal aborts.
+   * Locks records for a member, in the order of `partitions`, until a limit is reached. Waits up to `waitMs` while no
+   * partition has records or an error. Returns one result for each partition, in order. Nothing stays locked if the
+   * signal aborts.
    */
   acquire(request: AcquireRequest): Promise<readonly Acquired[]>
   /**
-   * Applies all ranges or none before it returns, and resolves when they are durable. Calls of one event loop iteration share a
-   * write.
+   * Applies the ranges synchronously and atomically, and resolves when they are durable. Calls in the same event loop
+   * iteration share one write.
    */
   acknowledge(member: Member, partition: QueuePartition, ranges: readonly AcknowledgedRange[]): Promise<KafkaErrorName>
   /** Frees a member's locks without backoff, when its share session ends. */
@@ -36,11 +37,14 @@ export interface QueuePartition {
 export interface AcquireRequest extends Member {
   readonly partitions: readonly QueuePartition[]
   readonly recordsMax: number
-  /** Never more than `recordsMax` (KIP-1206). Otherwise the last batch is acquired to its end. */
+  /** If true, at most `recordsMax` records are acquired (KIP-1206). Otherwise the last batch is acquired to its end. */
   readonly isRecordLimit: boolean
-  /** The first batch comes however large it is. */
+  /** Size limit of the result. The first batch is returned even if it is larger. */
   readonly bytesMax: number
-  /** Its room limits the bytes too, as it is when the records are locked. The caller charges it. */
+  /**
+   * Response memory. Its free space at the time of locking also limits the result's size. The caller charges the bytes
+   * to it.
+   */
   readonly memory?: { readonly roomBytes: number } | undefined
   readonly waitMs: number
   readonly signal: AbortSignal
@@ -48,7 +52,7 @@ export interface AcquireRequest extends Member {
 
 export interface Acquired {
   readonly error: KafkaErrorName
-  /** Batches that hold every acquired offset, and perhaps others. They need no release. */
+  /** Batches that contain every acquired offset, and possibly others. The caller need not release their memory. */
   readonly records: Rope
   /** Ascending and disjoint. */
   readonly ranges: readonly AcquiredRange[]
@@ -60,7 +64,10 @@ export interface AcquiredRange {
   readonly deliveryCount: number
 }
 
-/** As on the wire, unchecked: one type for the range or one for each offset. 0 gap, 1 accept, 2 release, 3 reject, 4 renew. */
+/**
+ * An acknowledgement batch as received, not yet validated. It has one type for the whole range or one for each offset:
+ * 0 gap, 1 accept, 2 release, 3 reject, 4 renew.
+ */
 export interface AcknowledgedRange {
   readonly firstOffset: number
   readonly lastOffset: number

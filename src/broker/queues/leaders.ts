@@ -1,4 +1,4 @@
-/** Reaches the leaders of queues: this node's by a call, the others by a request. */
+/** Routes queue operations to partition leaders: by a direct call if this node leads, otherwise by a request. */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
@@ -19,13 +19,16 @@ export interface LeadersParts {
 
 type Request<A extends Api> = Body<A['request']>
 
-/** How long a leader may take beyond what it is allowed to wait. */
+/** Time allowed for the leader's response, in addition to the request's own maximum wait. */
 const responseMs = 10_000
 const nobody = -1 as NodeId
 
 export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
 
-/** Each call goes to the leader of the first partition that it names, and resolves to null if that does not respond. */
+/**
+ * Each call goes to the leader of the first partition that it names, and resolves to null if that leader does not
+ * respond.
+ */
 export class Leaders {
   readonly #parts: LeadersParts
 
@@ -66,7 +69,10 @@ export class Leaders {
     return this.#ask(leader, retryApi, request, durableMsMax + responseMs)
   }
 
-  /** Null if this node responds itself, also where it is to say that there is no leader. */
+  /**
+   * Returns a lookup of the remote leader, or null if this node handles the call. That includes a partition without a
+   * leader, for which this node returns the error.
+   */
   #remote(topicId: TopicId, index = 0): (() => NodeId) | null {
     const { storage, forwarder } = this.#parts
     const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? nobody
@@ -79,13 +85,13 @@ export class Leaders {
   }
 }
 
-/** Null for a response without an error. */
+/** Returns the failure in a leader's response, or null on success. A missing response is a failure. */
 export function failureIn(response: { readonly errorCode: number; readonly message: string } | null): Failure | null {
   if (response === null) return leaderSilent
   return response.errorCode === 0 ? null : failure(kafkaErrorName(response.errorCode), response.message)
 }
 
-/** The items of each leader, in their order, in lists of at most `countMax`. */
+/** Groups the items by partition leader into lists of at most `countMax`, preserving their order. */
 export function byLeader<T>(
   topic: Topic,
   items: readonly T[],

@@ -1,6 +1,7 @@
 /**
- * The driver of one queue: one share group on one partition that this node leads, under one owner epoch. It feeds the core with reads,
- * time and configs, and after every step passes on what the core wants: a write, a timer, dead letters, a waiting consumer.
+ * The driver of one queue: one share group on one partition that this node leads, under one owner epoch. It feeds the
+ * core with reads, time and configs. After every step it carries out the core's effects: it writes state, sets a timer,
+ * writes dead letters or wakes a waiting consumer.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -18,7 +19,7 @@ import { type DeadLetterParts, DeadLetterWriter } from './dead-letters.ts'
 import { type Piece, QueueReader, type Wanted } from './queue-reader.ts'
 import type { Changing, Rounds } from './rounds.ts'
 
-/** What the queues of a node share. */
+/** Resources shared by all queues of a node. */
 export interface QueueHost extends DeadLetterParts {
   readonly storage: Storage
   readonly clock: Clock
@@ -27,15 +28,15 @@ export interface QueueHost extends DeadLetterParts {
   readonly rounds: Rounds
   readonly memory: { bytes: number; readonly bytesMax: number }
   configOf(groupId: string): ShareGroupConfig
-  /** Has `tick` called no later than then, by the monotonic clock. */
+  /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
-  /** The queue gives nothing out any more; the next request loads a new one. */
+  /** Unloads a retired queue. The next request loads a new one. */
   forget(queue: LedQueue): void
 }
 
 export interface Locked {
   readonly taken: Taken
-  /** They hold every acquired offset. */
+  /** The batch pieces that contain every acquired offset. */
   readonly pieces: readonly Piece[]
 }
 
@@ -52,15 +53,18 @@ interface Durability {
   readonly done: PromiseWithResolvers<KafkaErrorName>
 }
 
-/** After that an acknowledgement fails with REQUEST_TIMED_OUT; it may still become durable. */
+/**
+ * Time limit for an acknowledgement to become durable. After it the acknowledgement fails with REQUEST_TIMED_OUT, but
+ * may still become durable.
+ */
 export const durableMsMax = 20_000
-/** How long one call looks for a record that can be given out, as behind a million delayed ones. */
+/** Time limit of one call's search for a deliverable record, which may lie behind a million delayed ones. */
 export const searchMsMax = 2_000
 const lookAheadRecords = 10_000
 const lateAgainMs = 5
 const pauseMsMin = 20
 const pauseMsMax = 1_000
-/** An estimate for a queue without records. */
+/** Estimated memory of an empty queue. */
 const ownBytes = 4096
 const never = Number.POSITIVE_INFINITY
 
@@ -74,23 +78,23 @@ export class LedQueue implements Changing {
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
   readonly activity: QueueActivity
-  /** All are called when there are records. They lock none. */
+  /** Callbacks that are all notified when records are available. Watchers lock no records. */
   readonly watchers = new Set<() => void>()
-  /** Only the first is called when there are records; its take passes that on. */
+  /** Waiting consumers. Only the first is notified when records are available; after its take, the next one is. */
   readonly consumers = new Set<() => void>()
-  /** By the monotonic clock. */
+  /** Time of the last use, in monotonic time. */
   usedAtMs: number
   tickAtMs = never
   readonly #host: QueueHost
   readonly #unsubscribe: () => void
   #config: ShareGroupConfig
   #settings: TopicSettings
-  /** In order of version. */
+  /** Callers that wait for a version to become durable, in version order. */
   #waiting: Durability[] = []
-  /** Reads and takes run one at a time, so that two consumers never read for the same records. */
+  /** Serializes reads and takes, so that two consumers never read the same records. */
   #line: Promise<unknown> = Promise.resolve()
   #inLine = 0
-  /** After a failed read. */
+  /** The backoff after a failed read, or null. */
   #pause: { untilMs: number; readonly lengthMs: number; readonly error: KafkaErrorName } | null = null
   #bytes = 0
   #isRetired = false
@@ -130,30 +134,30 @@ export class LedQueue implements Changing {
     return this.#isRetired
   }
 
-  /** Whether `lock` is worth a call. */
+  /** Whether `lock` might return records. */
   get hasRecords(): boolean {
     if (this.#isRetired || this.#isPaused) return false
     return (this.core.nextRead() ?? never) < this.reader.end
   }
 
-  /** The error of a read that failed a moment ago. */
+  /** The error of a failed read during its backoff, otherwise NONE. */
   get readError(): KafkaErrorName {
     return this.#isPaused ? (this.#pause?.error ?? 'NONE') : 'NONE'
   }
 
-  /** Unloading it now loses nothing, and disturbs no consumer. */
+  /** Whether the queue can be unloaded without losing state or disturbing a consumer. */
   get isIdle(): boolean {
     if (this.#inLine + this.watchers.size + this.consumers.size + this.#waiting.length > 0) return false
     const { locked, deadLettersPending } = this.core.summary(this.reader.end)
     return locked + deadLettersPending === 0 && this.core.durableVersion >= this.core.version
   }
 
-  /** Null if there is nothing to give out now, or a read failed: see `readError`. */
+  /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
   lock(member: string, wanted: Wanted): Promise<Locked | null> {
     return this.#inTurn(() => this.#lock(member, wanted))
   }
 
-  /** Reads on for a moment where only the records tell whether they are ready. */
+  /** Scans ahead for a short time if readiness depends on the records' content (delays or key order). */
   async lookAhead(): Promise<void> {
     const untilMs = this.#host.clock.monotonicMs() + searchMsMax / 4
     const isBehind = () => this.core.opensBatches && (this.core.scanFrom() ?? never) < this.reader.end
@@ -163,7 +167,7 @@ export class LedQueue implements Changing {
     }
   }
 
-  /** Applies all or none. `durable` then tells when they are stored. */
+  /** Applies the acknowledgements atomically. Call `durable` to wait until they are stored. */
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): KafkaErrorName {
     const { outcome } = this.core.acknowledge(holder, acknowledgements)
     for (const { type, from, to } of outcome === 'ok' ? acknowledgements : [])
@@ -171,7 +175,7 @@ export class LedQueue implements Changing {
     return outcome === 'ok' ? 'NONE' : outcome === 'invalid' ? 'INVALID_REQUEST' : 'INVALID_RECORD_STATE'
   }
 
-  /** Resolves when every change so far is durable; with NOT_LEADER_OR_FOLLOWER if the queue has another owner. */
+  /** Resolves when all changes so far are durable, or with NOT_LEADER_OR_FOLLOWER if the queue has another owner. */
   durable(): Promise<KafkaErrorName> {
     const { version, durableVersion } = this.core
     this.settle()
@@ -184,11 +188,12 @@ export class LedQueue implements Changing {
     return done.promise
   }
 
-  /** To be called before a request uses the core. */
+  /** Brings the core up to date. Call it before a request uses the core. */
   use(): void {
     this.usedAtMs = this.#host.clock.monotonicMs()
     this.#refresh()
-    // The timer may be late, and a lock that has ended must not be acknowledged or withheld.
+    // The timer may be late. Tick now, so that an expired lock can neither be acknowledged nor keep its record from
+    // being delivered.
     if (this.tickAtMs <= this.usedAtMs) this.tick()
   }
 
@@ -198,7 +203,7 @@ export class LedQueue implements Changing {
     this.settle()
   }
 
-  /** To be called after a step of the core. */
+  /** Carries out the core's pending effects. Call it after every step of the core. */
   settle(): void {
     const { core } = this
     const { rounds, memory, clock } = this.#host
@@ -220,7 +225,10 @@ export class LedQueue implements Changing {
     for (const watcher of this.watchers) watcher()
   }
 
-  /** Voids its locks. Acknowledgements that it has applied are still sent: they count unless the next owner loads the queue first. */
+  /**
+   * Unloads the queue and invalidates its locks. Acknowledgements that it has already applied are still sent to the
+   * coordinator; they take effect unless the next owner loads the queue first.
+   */
   retire(): void {
     if (this.#isRetired) return
     this.#isRetired = true
@@ -250,7 +258,7 @@ export class LedQueue implements Changing {
     return !this.#isRefused && (!this.#isRetired || this.#waiting.length > 0)
   }
 
-  /** Retires it, and writes nothing more. */
+  /** Retires the queue and stops its writes, because the coordinator has fenced it. */
   refused(): void {
     this.#isRefused = true
     this.retire()
@@ -286,18 +294,19 @@ export class LedQueue implements Changing {
         if (taken !== null) return { taken, pieces }
       }
       const miss = typeof pieces === 'string' ? pieces : scanMiss
-      // Kafka's consumers fetch again by themselves; to other callers, no records would mean an empty queue.
+      // Wait for the object store only for gateway callers, which would take an empty result for an empty queue.
+      // Kafka's share consumers simply fetch again.
       const mustWait = miss === 'late' && wanted.as === 'records'
       if (mustWait && clock.monotonicMs() + 2 * lateAgainMs < untilMs) await sleep(clock, lateAgainMs)
       else if (miss !== null) this.#pauseAfter(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)
-      // The first ready record is larger than what is left of the response.
+      // The first ready record is larger than the space left in the response.
       else if (hadReady && !wanted.minOne) return null
     }
     return null
   }
 
   #pauseAfter(miss: ReadMiss): void {
-    // Retention came first; the next step counts the records as expired.
+    // Retention has deleted the records, so no backoff is needed; the next step counts them as expired.
     if (miss === 'OFFSET_OUT_OF_RANGE' && (this.core.nextRead() ?? never) < this.partition.logStartOffset) return
     const lengthMs = Math.max(nextBackoffMs(this.#pause?.lengthMs ?? 0, pauseMsMax), pauseMsMin)
     const isError = miss !== 'late' && miss !== 'empty' && miss !== 'OFFSET_NOT_AVAILABLE'

@@ -1,6 +1,7 @@
 /**
- * A leader loads a queue only when somebody uses it, so after a restart or a move its pending dead letters could wait for ever. The
- * coordinator knows of them, and has the leaders load those queues.
+ * Makes partition leaders load the queues that have pending dead letters. A leader loads a queue only when a client
+ * uses it, so after a restart or a leader change those dead letters could wait forever. The coordinator knows which
+ * queues have them.
  */
 import type { CoordinatedQueues } from '../../coordinator/queues/coordinated-queues.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
@@ -21,7 +22,7 @@ const requestsMax = 16
 
 export class LetterSweep {
   readonly #parts: LetterSweepParts
-  /** Stays set during a sweep. */
+  /** Stays set during a sweep, so that sweeps do not overlap. */
   #timer: Timer | null = null
   #isClosed = false
 
@@ -30,7 +31,7 @@ export class LetterSweep {
     this.arm()
   }
 
-  /** To be called after the metadata changed: a cluster below the queues' feature level needs no timer. */
+  /** Starts the timer if the cluster has the feature level of queues. Call it after every metadata change. */
   arm(): void {
     const { storage, clock, fail } = this.#parts
     if (this.#timer !== null || this.#isClosed || !groupConfigsOf(storage).hasLevel) return

@@ -30,13 +30,13 @@ export interface LoadedQueuesParts extends DeadLetterParts {
   readonly random: Random
   readonly compute: Compute
   readonly store: QueueStore
-  /** For tests. Beyond it frontiers stand still. */
+  /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
 }
 
 /**
- * Where a queue without state begins if the group has no `share.auto.offset.reset`. Null: it does not begin.
- * Kafka's share consumers ask for `latest`, and tidelog's own interfaces for `earliest`.
+ * Where a queue without state starts if the group has no `share.auto.offset.reset`. With null, such a queue is not
+ * started. Kafka's share consumers use `latest`, and tidelog's own interfaces use `earliest`.
  */
 export type Beginning = 'earliest' | 'latest' | null
 
@@ -114,7 +114,7 @@ export class LoadedQueues {
     return this.#host.memory.bytesMax
   }
 
-  /** By group. Counters start anew when all queues of a group have been unloaded. */
+  /** Returns the activity counters by group. They restart from zero after all queues of a group have been unloaded. */
   activity(): (readonly [groupId: string, QueueActivity])[] {
     const all = Array.from(this.#groups, ([groupId, { activity }]) => [groupId, activity] as const)
     return all.filter(([groupId]) => !groupId.startsWith(retryGroupPrefix))
@@ -136,11 +136,11 @@ export class LoadedQueues {
 
   configOf(groupId: string): ShareGroupConfig {
     const { share } = groupConfigOf(this.#parts, groupId)
-    // However often its retry fails, a dead letter stays for the next one.
+    // A retry group has no delivery limit, so that a dead letter whose retry fails stays available for the next retry.
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
-  /** The partition, if this node leads it. */
+  /** Returns the partition if this node leads it, otherwise a failure. */
   led({ topicId, partition: index }: QueueId): PartitionStore | Failure {
     const { storage } = this.#parts
     const topic = storage.topicById(topicId)
@@ -151,7 +151,7 @@ export class LoadedQueues {
     return partition.leader === storage.nodeId && !this.#isClosed ? partition : notLeader
   }
 
-  /** The queue if it is loaded: no other has locks. */
+  /** Returns the queue if it is loaded. A queue that is not loaded has no locks. */
   find(groupId: string, partition: PartitionStore): LedQueue | undefined {
     const queue = this.#groups.get(groupId)?.queues.get(partition)
     if (queue !== undefined && !this.#isStillLed(queue)) queue.retire()
@@ -162,17 +162,21 @@ export class LoadedQueues {
     return this.#groups.get(groupId)?.queues.values() ?? []
   }
 
-  /** A queue that may give out records; at once if it is loaded. OFFSET_NOT_AVAILABLE for one that does not begin. */
+  /**
+   * Returns a queue that may deliver records, synchronously if it is already loaded. Fails with OFFSET_NOT_AVAILABLE if
+   * the queue has no state and `beginning` is null.
+   */
   open(groupId: string, id: QueueId, beginning: Beginning): LedQueue | Failure | Promise<LedQueue | Failure> {
     const partition = this.led(id)
     if ('error' in partition) return partition
-    // Without a lease, another node may lead already and give out the same records.
+    // Without a lease, another node may already lead and deliver the same records.
     const isCurrent = partition.isReady && (this.#parts.storage.isLeased || partition.isIrreplaceable)
     if (!isCurrent || this.#isStopping) return notLeader
     const queue = this.find(groupId, partition)
     if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
     if (queue.starter === 'nobody' && beginning !== null) {
-      // It was loaded only to be counted, so it has no locks. The next load stores who began the group.
+      // The queue was loaded only for its counts, so it has no locks. Reload it, which stores the kind of client that
+      // started the group.
       queue.retire()
       return this.#loadOnce(groupId, partition, beginning)
     }
@@ -180,7 +184,10 @@ export class LoadedQueues {
     return queue
   }
 
-  /** As `open`, for metrics. From half of the node's limits on, it neither loads a queue nor keeps an idle one loaded. */
+  /**
+   * Like `open`, for metrics. Once the node is at half of its limits, this neither loads a queue nor keeps an idle one
+   * loaded.
+   */
   observe(groupId: string, id: QueueId): ReturnType<LoadedQueues['open']> {
     const hasRoom = this.memoryBytes <= this.memoryBytesMax / 2 && this.#count + this.#loading.size < queuesMax / 2
     if (hasRoom) return this.open(groupId, id, null)
@@ -192,12 +199,12 @@ export class LoadedQueues {
   async startOf(groupId: string, partition: PartitionStore, beginning: 'earliest' | 'latest'): Promise<Offset> {
     const reset = this.#resetOf(groupId, beginning)
     if (reset.to !== 'duration') return reset.to === 'earliest' ? partition.logStartOffset : partition.highWatermark
-    // Taken first: records that arrive during the search must not be passed over.
+    // Read the end offset before the search, so that records which arrive during the search are not skipped.
     const end = partition.highWatermark
     return (await partition.findByTime(Math.max(this.#parts.clock.nowMs() - reset.durationMs, 0)))?.offset ?? end
   }
 
-  /** Gives out no more records, and stores what was acknowledged. Acknowledgements are still taken. */
+  /** Stops delivering records and flushes pending acknowledgements. New acknowledgements are still accepted. */
   async handOver(): Promise<void> {
     this.#isStopping = true
     if (this.#host.rounds.isBusy) await within(this.#parts.clock, flushMsMax, this.#host.rounds.flushed())
@@ -234,7 +241,8 @@ export class LoadedQueues {
     const starter = beginning === null ? 'nobody' : starterOf[beginning]
     const load = (start: Offset | null) =>
       store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
-    // A take writes nothing, so nothing else keeps a former leader from delivering what this node's workers have accepted.
+    // Wait until the former leader's lease has expired. A take writes nothing and so cannot be fenced; otherwise the
+    // former leader could deliver records that this node's workers have already accepted.
     if (partition.mayHaveRival === true) return notLeader
     // The group's configs may just have been set through another node, and they decide where a new queue begins.
     if (!(await storage.catchUp())) return notLeader
@@ -265,7 +273,8 @@ export class LoadedQueues {
     if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
     this.#arm(this.#upkeepAtMs)
     queue.settle()
-    // The core sorts a large state in steps, and until then it does not know what is ready.
+    // The core indexes a large state over several steps. Wait for that, because until then it does not know which
+    // records are ready.
     const untilMs = clock.monotonicMs() + searchMsMax
     while (!queue.isRetired && queue.core.nextTickInMs() === 0 && clock.monotonicMs() < untilMs) await sleep(clock, 1)
     return queue
@@ -294,7 +303,10 @@ export class LoadedQueues {
     }
   }
 
-  /** The notice of a reset can be lost, and a queue that writes nothing would never learn of it. */
+  /**
+   * Compares the group's owner epochs with the coordinator's. The notification of a reset can be lost, and a queue that
+   * writes nothing would otherwise never learn of it.
+   */
   async #checkOwnership(groupId: string, group: Group): Promise<void> {
     const asked = [...group.queues.values()]
     group.checkAtMs = never
@@ -337,11 +349,11 @@ export class LoadedQueues {
     const isUpkeep = nowMs >= this.#upkeepAtMs
     if (isUpkeep) this.#upkeep(nowMs)
     let nextMs = this.#count > 0 || !this.#host.cache.isEmpty ? this.#upkeepAtMs : never
-    // Nothing is armed until all have had their tick.
+    // Block re-arming of the timer until all queues have been ticked.
     this.#timerMs = Number.NEGATIVE_INFINITY
     for (const { queues } of this.#groups.values()) {
       for (const queue of queues.values()) {
-        // The upkeep also notices changed configs, retention, freed memory and a wall clock that jumped.
+        // The upkeep ticks every queue, to detect changed configs, retention, freed memory and jumps of the wall clock.
         if (isUpkeep || queue.tickAtMs <= nowMs) queue.tick()
         nextMs = Math.min(nextMs, queue.tickAtMs)
       }

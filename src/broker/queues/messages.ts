@@ -1,4 +1,6 @@
-/** The requests with which any node uses the queues at a partition leader, and the receipts that name their locks. */
+/**
+ * The requests by which any node uses the queues at a partition leader, and the receipts that identify record locks.
+ */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
@@ -24,7 +26,7 @@ import type { RecordHeader } from '../../wire/records.ts'
 import { WireWriter } from '../../wire/writer.ts'
 import { acknowledgementTypes, type Failure, type TakenRecord } from './api.ts'
 
-/** Of records or acknowledgements in one request; a message may have 65,536 elements. */
+/** Maximum number of records or acknowledgements per request. A message is limited to 65,536 elements. */
 export const itemsMax = 10_000
 
 const queues = { groupId: string, topicId: uuid }
@@ -33,7 +35,7 @@ export const outcome = { errorCode: int16, message: string }
 export const ok = { errorCode: kafkaErrors.NONE, message: '' }
 export const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
 
-/** The counts of a queue's partition. An age of -1 is unknown. */
+/** The counts of a queue's partition. An `oldestAgeMs` of -1 means unknown. */
 export const countFields = {
   ready: int64,
   locked: int64,
@@ -47,7 +49,7 @@ export const countFields = {
   badDelayHeaders: int64,
 }
 
-/** Locks records for several takes, and never waits for new ones. It begins with the first of the partitions. */
+/** Locks records for several takes, without waiting for new records. The partitions are tried in the given order. */
 export const lockApi = peerApi(
   'LockQueueRecords',
   message({
@@ -59,11 +61,11 @@ export const lockApi = peerApi(
     name: 'LockQueueRecordsResponse',
     ...peerTable('lockQueueRecords'),
     body: {
-      /** Of a partition that could not be used; the others may have given records. */
+      /** The error of a partition that could not be used. The other partitions may still have supplied records. */
       ...outcome,
-      /** No partition has a record left to give out. */
+      /** True if no partition has a deliverable record left. */
       isDrained: bool,
-      /** The first takes of the request, each with at least one record. */
+      /** Results for a prefix of the request's takes, each with at least one record. */
       takes: array(
         struct({
           records: array(
@@ -97,10 +99,12 @@ export const watchApi = peerApi(
   message({ name: 'WatchQueuesResponse', ...peerTable('watchQueues'), body: outcome }),
 )
 
-/** By their numbers in a request. */
+/** In a request, an action is encoded as its index in this list. */
 export const receiptActions = [...acknowledgementTypes, 'giveBack'] as const
 
-/** Responds when all are durable. A delay of -1 is none. */
+/**
+ * Acknowledges records by receipt, and responds when all acknowledgements are durable. A `delayMs` of -1 means none.
+ */
 export const acknowledgeApi = peerApi(
   'AcknowledgeReceipts',
   message({
@@ -120,7 +124,7 @@ export const acknowledgeApi = peerApi(
   }),
 )
 
-/** A queue that is not stored is described as the first take would find it. */
+/** Returns the counts of queues. A queue without stored state is described as its first take would find it. */
 export const describeApi = peerApi(
   'DescribeQueues',
   message({
@@ -162,7 +166,7 @@ export const retryApi = peerApi(
 
 type SentLock = Body<(typeof lockApi)['response']>
 
-/** A response to `lockApi` as both ends use it. */
+/** The decoded form of a `lockApi` response, used by both sender and receiver. */
 export interface LockResult extends Omit<SentLock, 'takes'> {
   readonly takes: readonly (readonly TakenRecord[])[]
 }
@@ -181,7 +185,10 @@ export function unpackLock({ takes, ...rest }: SentLock): LockResult {
   }
 }
 
-/** Lengths and bytes, key and value in turn. A record may have more headers, and longer keys, than a message may have elements and strings. */
+/**
+ * Packs headers into one buffer as length-prefixed keys and values, alternating. This is needed because a record may
+ * have more headers, and longer keys, than a message's limits on elements and strings allow.
+ */
 function packHeaders(headers: readonly RecordHeader[]): Buffer | null {
   if (headers.length === 0) return null
   const to = new WireWriter()
@@ -214,7 +221,7 @@ export interface Receipt {
 export const formatReceipt = ({ partition, offset, ownerEpoch, lockId }: Receipt): string =>
   `${partition}-${offset}-${ownerEpoch}-${lockId}`
 
-/** Null for a text that is no receipt. */
+/** Returns null if `text` is not a valid receipt. */
 export function parseReceipt(text: string): Receipt | null {
   const match = /^(\d{1,9})-(\d{1,16})-(\d{1,16})-(\d{1,16})$/.exec(text)
   if (match === null) return null
@@ -224,7 +231,7 @@ export function parseReceipt(text: string): Receipt | null {
     : null
 }
 
-/** An item of a request of `acknowledgeApi`, for a record that a leader has given out. */
+/** Builds an item of an `acknowledgeApi` request for a record that a leader has delivered. */
 export function withAction({ receipt }: TakenRecord, action: (typeof receiptActions)[number]) {
   return { ...(parseReceipt(receipt) as Receipt), action: receiptActions.indexOf(action), delayMs: -1 }
 }

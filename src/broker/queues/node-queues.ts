@@ -1,4 +1,4 @@
-/** Everything about queues in one node, put together for the broker. docs/internals/queues.md has the overview. */
+/** Assembles a node's queue components for the broker. docs/internals/queues.md has the overview. */
 import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
@@ -20,13 +20,13 @@ export interface NodeQueuesParts extends Omit<LoadedQueuesParts, 'fail'> {
   readonly store: RoutedQueueStore
   /** Null on a standalone node. */
   readonly forwarder: Forwarder | null
-  /** Told of a mistake of the program; the caller gets UNKNOWN_SERVER_ERROR. */
+  /** Called on an unexpected error, which indicates a bug. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown) => void
   readonly onFatal: (error: unknown) => void
 }
 
 const waitingTakesMax = 100_000
-/** Pools without takes are kept up to this many, because they know which leaders are watched. */
+/** Up to this many idle pools are kept, because a pool remembers which leaders it is watching. */
 const poolsKept = 1_000
 
 const stopping = failure('BROKER_NOT_AVAILABLE', 'The broker is stopping.')
@@ -34,10 +34,10 @@ const crowded = failure('THROTTLING_QUOTA_EXCEEDED', `${waitingTakesMax} takes w
 
 export class NodeQueues {
   readonly loaded: LoadedQueues
-  /** For ShareFetch and ShareAcknowledge. */
+  /** Serves ShareFetch and ShareAcknowledge. */
   readonly share: LeaderQueues
   readonly shareSessions: ShareSessions
-  /** For the requests of other nodes. */
+  /** Serves receipt-based requests, from this node's service and from other nodes. */
   readonly receipts: ReceiptLeader
   readonly #parts: NodeQueuesParts
   readonly #service: QueueServiceParts
@@ -56,7 +56,7 @@ export class NodeQueues {
     this.shareSessions = new ShareSessions({
       sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
       onEnd: member => {
-        // A closing connection calls this, and has nobody to throw to.
+        // This runs when a connection closes, where no caller could handle an exception.
         try {
           this.share.releaseMember(member)
         } catch (error) {
@@ -91,12 +91,12 @@ export class NodeQueues {
     return new QueueService(this.#service, caller)
   }
 
-  /** Before other nodes take over this one's partitions and groups. */
+  /** Stops deliveries and flushes acknowledgements, before other nodes take over this node's partitions and groups. */
   handOver(): Promise<void> {
     return this.loaded.handOver()
   }
 
-  /** Ends the takes that wait, and stores what was acknowledged. */
+  /** Fails the waiting takes and flushes pending acknowledgements. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#unsubscribe()
@@ -128,7 +128,7 @@ export class NodeQueues {
     return pool
   }
 
-  /** If this fails, the locks end in their own time. */
+  /** Releases the locks of undelivered records. If this fails, the locks simply expire. */
   #giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void {
     const topic = this.#parts.storage.topicById(topicId)
     if (topic === undefined) return
@@ -137,7 +137,7 @@ export class NodeQueues {
       this.#service.leaders.acknowledge({ groupId, topicId, receipts }).catch(error => this.#report(error))
   }
 
-  /** Passes on what was thrown, and returns what a caller is told of it. */
+  /** Reports an exception, and returns the failure to give to the caller. */
   #report(error: unknown): Failure {
     if (error instanceof TidelogError && error.code === 'CLOSED') return stopping
     if (isUndecided(error)) return failure('REQUEST_TIMED_OUT', error.message)

@@ -1,6 +1,6 @@
 /**
- * One batch of a partition as a queue uses it. It stays opaque until its records are needed. Opening it finds where each record lies,
- * so that one record can be decoded or sent without the others.
+ * A record batch as a queue uses it. It is not parsed until its records are needed. Opening it indexes the position of
+ * each record, so that one record can be decoded or sent without the others.
  */
 import { advance, type Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
@@ -14,11 +14,11 @@ import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 interface Opened {
   /** The records, decompressed. */
   readonly body: Buffer
-  /** Ascending. */
+  /** The records' offset deltas, ascending. */
   readonly offsetDeltas: readonly number[]
   /** Where each record begins in `body`, and where the last one ends. */
   readonly starts: readonly number[]
-  /** The header of a batch with one of these records. */
+  /** The batch header with a record count of 1, for decoding a single record. */
   readonly ofOne: BatchHeader
 }
 
@@ -50,7 +50,10 @@ export class QueueBatch {
     return this.#opened !== null || !this.isCompressed
   }
 
-  /** Resolves to the bytes that it holds in addition from now on. Rejects if the compute worker is overloaded. */
+  /**
+   * Decompresses the batch and returns the additional bytes that it now holds. Rejects if the compute worker is
+   * overloaded.
+   */
   async decompress(compute: Compute): Promise<number> {
     const codec = codecOfBatch(this.header)
     try {
@@ -71,7 +74,10 @@ export class QueueBatch {
     return this.#records()?.offsetDeltas.map(delta => advance(this.first, delta)) ?? null
   }
 
-  /** In memory of its own, unless `isView`. Null if there is none at the offset, or it does not decode. */
+  /**
+   * Decodes the record at `offset`, as a copy unless `isView` is set. Returns null if there is no such record or it
+   * does not decode.
+   */
   record(offset: number, isView = false): KafkaRecord | null {
     const opened = this.#records()
     if (opened === null) return null
@@ -86,7 +92,10 @@ export class QueueBatch {
     }
   }
 
-  /** The end of the offsets from `from` on whose records fit into `bytesMax`; at least one does. */
+  /**
+   * Returns the exclusive end of the offsets from `from` whose records fit in `bytesMax`. At least one record is
+   * included.
+   */
   endWithin(from: number, bytesMax: number): number {
     const opened = this.#records()
     if (opened === null) return this.end
@@ -97,14 +106,17 @@ export class QueueBatch {
     return behind >= offsetDeltas.length ? this.end : this.first + (offsetDeltas[behind] as number)
   }
 
-  /** Of the records in `[from, to)`, decompressed. */
+  /** Returns the uncompressed size of the records in `[from, to)`. */
   bytesIn(from: number, to: number): number {
     const opened = this.#records()
     if (opened === null) return 0
     return (opened.starts[this.#placeOf(opened, to)] as number) - (opened.starts[this.#placeOf(opened, from)] as number)
   }
 
-  /** A batch with the records in `[from, to)`. A compressed one stays whole: it is smaller so, as a rule, and costs no work. */
+  /**
+   * Returns a batch with only the records in `[from, to)`. A compressed batch is returned whole, which is usually
+   * smaller and costs no work.
+   */
   cut(from: number, to: number): Buffer {
     const opened = this.isCompressed || (from <= this.first && to >= this.end) ? null : this.#records()
     if (opened === null) return this.bytes
@@ -124,14 +136,17 @@ export class QueueBatch {
     return this.#opened === 'corrupt' ? null : this.#opened
   }
 
-  /** Of the first record at or behind the offset. */
+  /** Returns the index of the first record at or after `offset`. */
   #placeOf({ offsetDeltas }: Opened, offset: number): number {
     const delta = offset - this.first
     return offsetDeltas[delta] === delta ? delta : firstWhere(offsetDeltas, one => one >= delta)
   }
 }
 
-/** Brokers store batches without looking inside, so a producer may have sent anything. */
+/**
+ * Indexes and validates a batch's records. The broker stores batches without parsing their records, so the content may
+ * be malformed.
+ */
 function open(header: BatchHeader, body: Buffer): Opened | 'corrupt' {
   const offsetDeltas: number[] = []
   const starts = [0]
@@ -151,7 +166,7 @@ function open(header: BatchHeader, body: Buffer): Opened | 'corrupt' {
   return { body, offsetDeltas, starts, ofOne: { ...header, recordCount: 1 } }
 }
 
-/** Binary search: the index of the first item for which the test holds, as it does for all later ones. */
+/** Binary search: returns the index of the first item that satisfies `holds`. All later items must satisfy it too. */
 export function firstWhere<T>(items: readonly T[], holds: (item: T) => boolean): number {
   let low = 0
   for (let high = items.length; low < high; ) {

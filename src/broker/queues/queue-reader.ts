@@ -1,6 +1,7 @@
 /**
- * Reads a partition for one queue: tells the core which records exist, and finds the batches of those that it can give out. Offsets are
- * read when a consumer wants records, and again when they are redelivered; never while they wait.
+ * Reads a partition for one queue. It reports to the core which records exist, and finds the batches of the records
+ * that the core can deliver. A record is read when a consumer requests records, and again for a redelivery, but never
+ * while it is just waiting.
  */
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
@@ -12,19 +13,22 @@ import type { KafkaRecord } from '../../wire/records.ts'
 import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
 import type { QueueBatch } from './queue-batch.ts'
 
-/** Its value is a time in ms since 1970, in decimal digits. */
+/** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */
 export const delayHeader = 'tidelog-deliver-after'
 
 export interface Wanted {
   readonly recordsMax: number
   readonly bytesMax: number
-  /** The first batch or record comes however large it is. */
+  /** If true, the first batch or record is returned even if it exceeds `bytesMax`. */
   readonly minOne: boolean
-  /** `records`: they will be decoded here. `batches`: the last batch is locked to its end. `cut batches`: it is not. */
+  /**
+   * `records`: the broker decodes the records. `batches`: the last batch is locked to its end. `cut batches`: locking
+   * may stop inside a batch.
+   */
   readonly as: 'records' | 'batches' | 'cut batches'
 }
 
-/** Offsets of one batch that may be locked. */
+/** A range of offsets within one batch that may be locked. */
 export interface Piece extends Range {
   readonly batch: QueueBatch
 }
@@ -37,7 +41,7 @@ export interface QueueReaderParts {
   readonly clock: Clock
 }
 
-/** After so many records, other work gets the event loop. */
+/** After this many records, a scan yields to the event loop. */
 const recordsPerStep = 4_000
 const readBytesMin = 32 << 10
 const readBytesMax = 1 << 20
@@ -48,20 +52,23 @@ export class QueueReader {
   isCommitted = false
   hasDelays = false
   badDelayHeaders = 0
-  /** Offsets are read again for their keys; a bad header counts once. */
+  /**
+   * Bad delay headers below this offset are already counted. Records are reread for their keys, and must not be counted
+   * twice.
+   */
   #countedTo = 0
 
   constructor(parts: QueueReaderParts) {
     this.#parts = parts
   }
 
-  /** Nothing from here on may be given out. */
+  /** The exclusive end of the deliverable offsets, which depends on the isolation level. */
   get end(): number {
     const { partition } = this.#parts
     return this.isCommitted ? (partition.lastStableOffset ?? partition.logStartOffset) : partition.highWatermark
   }
 
-  /** Reads on until so many records are ready, all is read, or one step's work is done. */
+  /** Reads ahead until `recordsWanted` records are ready, the end is reached, or one step's work limit is used up. */
   async scan(recordsWanted: number): Promise<ReadMiss | null> {
     const { core, clock } = this.#parts
     let work = 0
@@ -72,7 +79,7 @@ export class QueueReader {
         await sleep(clock, 0)
         break
       }
-      // Where nothing came of what was read, as among delayed records, the reads grow.
+      // The read size grows while reads yield no ready records, for example among delayed ones.
       const count = Math.min(Math.max(missing, work), recordsPerStep)
       const range = this.#cached(from) ?? (await this.#read(from, count))
       if (typeof range === 'string') return range
@@ -83,7 +90,10 @@ export class QueueReader {
     return null
   }
 
-  /** The batches of the first ready records, as far as they are wanted. A miss is returned only if there are none before it. */
+  /**
+   * Returns the batch pieces of the first ready records, up to the given limits. Returns a miss only if no piece was
+   * found before it.
+   */
   async pieces({ recordsMax, bytesMax, minOne, as }: Wanted): Promise<readonly Piece[] | ReadMiss> {
     const pieces: Piece[] = []
     const or = (miss: ReadMiss) => (pieces.length > 0 ? pieces : miss)
@@ -98,7 +108,7 @@ export class QueueReader {
         const batch = batchFrom(range, from)
         const isInGap = batch === undefined || batch.first > from
         if (isInGap || batch.isSparse) {
-          // The record may be gone since the core learned of it.
+          // Compaction may have removed the record since the core learned of it, so update the core.
           const told = await this.#tell(range, from, 1)
           if (typeof told === 'string') return or(told)
         }
@@ -130,7 +140,10 @@ export class QueueReader {
     return (batch.isAtHand ? null : await this.#decompress(range, batch)) ?? batch.record(offset)
   }
 
-  /** Tells the core what lies at `from` and behind it, up to the end of a batch. Resolves to a measure of the work. */
+  /**
+   * Reports the records from `from` onwards to the core, ending at a batch boundary. Returns the number of records
+   * processed, as a measure of the work.
+   */
   async #tell(range: BatchRange, from: number, recordsWanted: number): Promise<number | ReadMiss> {
     const { core } = this.#parts
     const opened = core.opensBatches
@@ -146,11 +159,11 @@ export class QueueReader {
       if (miss !== null) return miss
       const offsets = isOpened ? batch.offsets() : null
       count += offsets?.length ?? Math.min(batch.header.recordCount, recordsWanted)
-      // A batch that does not decode is delivered like any other, and fails there.
+      // A batch that does not decode is delivered like any other, and its delivery then fails.
       if (offsets === null) found.push({ from: batch.first, to: batch.end })
       else for (const offset of offsets) if (offset >= from) found.push(this.#found(offset, opened ? batch : null))
     }
-    // Delays or key order were turned on while a batch was decompressed: the caller reads again.
+    // If delays or key order were enabled during a decompression, discard the result; the caller reads again.
     if (opened || !core.opensBatches) core.read({ from, to, found, opened })
     return Math.max(count, 1)
   }

@@ -1,6 +1,6 @@
 /**
- * The leader's side of the `Queues` service: decoded records under receipts. Each method responds to one request of `messages.ts`, from
- * this node or another, which has authorized its caller.
+ * The leader's side of the `Queues` service: delivers decoded records with receipts. Each method handles one request of
+ * `messages.ts`. The sending node, which may be this one, has already authorized the client.
  */
 import type { Offset } from '../../base/ids.ts'
 import { canWait } from '../../engine/api/faults.ts'
@@ -32,14 +32,16 @@ type Response<A extends { readonly response: unknown }> = Body<A['response']>
 type Take = Request<typeof lockApi>['takes'][number]
 type Described = Response<typeof describeApi>['partitions'][number]
 
-/** No member of a share group has this id. */
+/** The member id under which receipt-based locks are held. No real member of a share group has this id. */
 const receiptHolder = ''
-/** The take that passes it is the last of its response. */
+/** Size limit of a response. The take that exceeds it is the last one served. */
 const responseBytesMax = 8 << 20
 const failedAgainMs = 250
 const undecodedPerStep = 50
 const letterAgainMs = 20
-/** Each may read from the disk. Later scrapes look up the rest. */
+/**
+ * Maximum number of record timestamp lookups per scrape, since each may read from disk. Later scrapes look up the rest.
+ */
 const scrapeLookUpsMax = 200
 
 export class ReceiptLeader {
@@ -57,7 +59,7 @@ export class ReceiptLeader {
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     const served: TakenRecord[][] = []
     const filled = { records: 0, bytes: 0 }
-    // Each take begins at another partition, and fills up from the following ones.
+    // Round-robin: each take starts at a different partition, and fills up from the following ones.
     const turn = queues.filter(queue => queue.hasRecords)
     for (const take of takes) {
       if (filled.bytes >= responseBytesMax || (served.length > 0 && filled.records + take.recordsMax > itemsMax)) break
@@ -74,7 +76,8 @@ export class ReceiptLeader {
   async watch({ waitMs, ...asked }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
     const { queues, failed } = await this.#open(asked)
     if (queues.some(queue => queue.hasRecords || queue.isRetired)) return ok
-    // No event tells when a partition that failed can be used, so the other node asks again soon.
+    // No event signals that a failed partition is usable again, so end the watch early and let the requesting node
+    // retry.
     const lists = queues.map(({ watchers }) => watchers)
     await untilCalled(lists, this.#clock, failed === null ? waitMs : Math.min(waitMs, failedAgainMs))
     return ok
@@ -142,7 +145,8 @@ export class ReceiptLeader {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof LedQueue))
       return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
-    // A letter is visible a moment before its record is finished, and longer after a crash. Such a record cannot be retried yet.
+    // A dead letter is visible shortly before its record is finished, and for longer after a crash. Wait, because such
+    // a record cannot be retried yet.
     const named = new Set(offsets)
     for (
       let waitedMs = 0;
@@ -165,7 +169,10 @@ export class ReceiptLeader {
     return { queues, failed: opened.find((one): one is Failure => !(one instanceof LedQueue)) ?? null }
   }
 
-  /** Rotates `turn`, and removes the queues that have nothing left. */
+  /**
+   * Locks records for one take from the queues in `turn`. Rotates `turn`, and removes the queues that have no records
+   * left.
+   */
   async #fill(turn: LedQueue[], take: Take, filled: { records: number; bytes: number }, untilMs: number) {
     const records: TakenRecord[] = []
     let bytesMax = take.bytesMax
@@ -177,7 +184,8 @@ export class ReceiptLeader {
       for (let attempt = 1, before = records.length; records.length === before; attempt++) {
         const locked = this.#clock.monotonicMs() < untilMs ? await queue.lock(receiptHolder, wanted) : null
         if (locked === null) break
-        // A last attempt must not share its response: one bad record among the others would use it up.
+        // A record's last delivery attempt gets a response of its own. Otherwise another bad record in the response
+        // could use up that attempt.
         if (locked.taken.alone && !minOne) {
           queue.core.undoTake(locked.taken)
           queue.settle()
@@ -253,7 +261,10 @@ const noCounts: Described = {
   badDelayHeaders: 0,
 }
 
-/** Appends the locked records to `records`, and returns their size. One that does not decode is a failed delivery. */
+/**
+ * Appends the locked records to `records`, and returns their size. A record that does not decode counts as a failed
+ * delivery.
+ */
 function decode(queue: LedQueue, { taken, pieces }: Locked, records: TakenRecord[]): number {
   const { ownerEpoch, config } = queue
   const { lockId } = taken

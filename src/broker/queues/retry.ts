@@ -1,9 +1,11 @@
 /**
- * Retries dead letters: the offsets that they name become unfinished again, so nothing is copied and other groups see nothing twice.
+ * Retries dead letters by marking their original offsets as unfinished again. No record is copied, so other groups see
+ * no duplicates.
  *
- * The dead-letter topic is consumed as a queue itself, by an internal group. That remembers durably which letters were retried, and lets
- * two retries run at once. A letter is accepted after its record is unfinished, so a crash between the two repeats its retry.
- * A retry succeeds only when no earlier letter is left: one that has failed may still have some locked.
+ * An internal group consumes the dead-letter topic as a queue. This records durably which dead letters were retried,
+ * and lets two retries run concurrently. A dead letter is accepted only after its record is requeued, so a crash in
+ * between repeats its retry. A retry succeeds only when no earlier dead letter remains; a previous, failed retry may
+ * still hold locks on some.
  */
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
@@ -20,11 +22,11 @@ export interface RetryParts {
   readonly clock: Clock
   readonly store: QueueStore
   readonly leaders: Leaders
-  /** Null if the caller may read that topic. */
+  /** Returns the authorization error if the caller may not read the topic, otherwise null. */
   refuseSource(topic: string): Failure | null
 }
 
-/** Letters that name one partition. */
+/** The dead letters whose original records are in one partition. */
 interface Named {
   readonly topic: Topic
   readonly partition: number
@@ -33,7 +35,7 @@ interface Named {
 }
 
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
-/** A retry that runs at the same time has finished its letters by then. */
+/** How long to wait for a concurrent retry to finish the dead letters that it has locked. */
 const lockedMsMax = 2_000
 const lockedAgainMs = 100
 const lettersLocked = failure(
@@ -71,7 +73,8 @@ class Retry {
   }
 
   async run(): Promise<Failure | null> {
-    // All ends are fixed first: a retried record may fail again at once, and its new letter is for the next retry.
+    // Get all end offsets first: a retried record may fail again immediately, and its new dead letter belongs to the
+    // next retry.
     const responses = await Promise.all(
       this.#letterTopic.partitions.map(({ index }) =>
         this.#parts.leaders.describe({ ...this.#letterQueues, partitions: [{ partition: index, isStored: false }] }),
@@ -93,7 +96,7 @@ class Retry {
     return null
   }
 
-  /** Waits until other retries have finished the letters below `end`, and takes those that they give up. */
+  /** Waits until other retries have finished the dead letters below `end`, and takes over any that they release. */
   async #leftByOthers(index: number, end: number, untilMs: number): Promise<Failure | null> {
     const { leaders, clock } = this.#parts
     for (;;) {
@@ -104,7 +107,8 @@ class Retry {
       const told = response?.partitions[0] ?? null
       const unknown = failureIn(response) ?? failureIn(told)
       if (unknown !== null || told === null) return unknown
-      // Behind an open transaction, the start stays below the end although no letter is left to take.
+      // Check the counts too: behind an open transaction, the start offset stays below `end` although no dead letter is
+      // left to take.
       if (told.startOffset >= end || told.ready + told.locked + told.delayed === 0) return null
       if (clock.monotonicMs() >= untilMs) return lettersLocked
       await sleep(clock, lockedAgainMs)
@@ -131,11 +135,11 @@ class Retry {
     return null
   }
 
-  /** Adds the letters that need no further retry to `handled`. */
+  /** Requeues the records of the dead letters. Adds to `handled` the dead letters that need no further retry. */
   async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
     const { storage, store, leaders, refuseSource } = this.#parts
     if (letters.length === 0) return null
-    // A letter is skipped for good if this node does not know its topic.
+    // Catch up first, because a dead letter whose topic is unknown to this node is skipped permanently.
     if (!(await storage.catchUp())) return leaderSilent
     const { error, queues } = await store.summaries(this.#groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
@@ -144,7 +148,7 @@ class Retry {
     const named = new Map<string, Named>()
     for (const letter of letters) {
       const address = addressOf(letter)
-      // Groups may share a dead-letter topic.
+      // Skip other groups' dead letters; groups may share a dead-letter topic.
       if (address?.groupId !== this.#groupId) {
         handled.add(letter)
         continue

@@ -1,16 +1,16 @@
 /**
- * Stores the changes of one group's queues at its coordinator. One numbered round is in flight at a time, and carries the changes of all
- * partitions; acknowledgements that arrive meanwhile share the next one.
+ * Stores the changes of a group's queues at its coordinator. Each group has one numbered round in flight, which carries
+ * the changes of all its partitions. Acknowledgements that arrive meanwhile share the next round.
  */
 import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 
 export interface Changing {
-  /** Null if there is nothing to store. One of the following calls ends each change. */
+  /** Returns the next change to store, or null. Its outcome is reported through `written`, `delayed` or `refused`. */
   nextWrite(): QueueWrite | null
   written(): void
-  /** The outcome is open, and the change will be sent again. Returns false to give it up. */
+  /** Called when the outcome is unknown and the change is about to be resent. Return false to abandon it. */
   delayed(): boolean
   refused(): void
 }
@@ -21,13 +21,15 @@ export interface RoundsParts {
   readonly fail: (error: unknown) => void
 }
 
-/** Further changes wait for the next round. */
+/** Size limit of a round. Further changes wait for the next one. */
 const roundBytesMax = 512 << 10
 const retryMs = 50
 
 export class Rounds {
   readonly #parts: RoundsParts
-  /** By group, while it has a round in flight or about to begin. */
+  /**
+   * The queues with unsent changes, by group. An entry exists while the group has a round in flight or about to begin.
+   */
   readonly #changing = new Map<string, Set<Changing>>()
   readonly #running = new Set<Promise<void>>()
   #round = 0
@@ -51,7 +53,7 @@ export class Rounds {
     return this.#running.size > 0
   }
 
-  /** What fails from now on is not sent again. */
+  /** Stops retrying failed writes. */
   close(): void {
     this.#isClosed = true
   }
@@ -65,14 +67,15 @@ export class Rounds {
   async #run(groupId: string, queues: Set<Changing>): Promise<void> {
     let writes = new Map<Changing, QueueWrite>()
     try {
-      // The rest of the request that made the first change joins the round.
+      // Yield once, so that the remaining changes of the same request join this round.
       await null
       while (queues.size > 0) {
         writes = collect(queues)
         await this.#send(groupId, ++this.#round, writes)
       }
     } finally {
-      // Only after a fault: a queue whose change has no outcome would never write again.
+      // `writes` is non-empty only after an exception. Refuse those queues, because a queue whose change has no outcome
+      // would never write again.
       for (const queue of writes.keys()) queue.refused()
       this.#changing.delete(groupId)
     }

@@ -36,17 +36,17 @@ export interface QueueServiceParts {
   configOf(groupId: string): ShareGroupConfig
   take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure>
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
-  /** The failure to report for what was thrown. Throws again what is fatal. */
+  /** Converts an exception to the failure to report. Rethrows fatal errors. */
   failed(error: unknown): Failure
 }
 
-/** Who uses the service. */
+/** The client on whose behalf the service acts. */
 export interface QueueCaller {
-  /** Null if it may. */
+  /** Returns the authorization error, or null if the client has the permission. */
   refusal(rule: AccessRule, name: string): Failure | null
-  /** Also finds a topic that another node has just created. */
+  /** Authorizes and looks up a topic, including one that another node has just created. */
   topic(rule: AccessRule, name: string): Promise<Outcome<{ readonly topic: Topic }>>
-  /** Counts bytes that it consumed, for its quota. */
+  /** Charges consumed bytes to the client's quota. */
   consumed(bytes: number): void
 }
 
@@ -227,7 +227,10 @@ export class QueueService implements Queues {
     return this.#caller.refusal(rule, groupId)
   }
 
-  /** Below the level there are no queues, and other nodes may not know these requests. */
+  /**
+   * Catches up and checks the feature level of queues. Below it no queues exist, and other nodes may not support these
+   * requests.
+   */
   async #hasLevelByNow(): Promise<boolean> {
     await this.#parts.storage.catchUp()
     return groupConfigsOf(this.#parts.storage).hasLevel

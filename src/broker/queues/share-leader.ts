@@ -11,7 +11,7 @@ import { LedQueue, type Locked } from './led-queue.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { untilCalled } from './waits.ts'
 
-/** By their numbers on the wire. */
+/** Indexed by their wire codes. */
 const acknowledgeTypes: readonly AcknowledgeType[] = ['gap', 'accept', 'release', 'reject', 'renew']
 
 export class ShareLeader implements LeaderQueues {
@@ -33,7 +33,7 @@ export class ShareLeader implements LeaderQueues {
       const { acquired, hasNews } = await this.#acquireNow(request, opened)
       const leftMs = untilMs - this.#clock.monotonicMs()
       if (hasNews || leftMs <= 0 || signal.aborted || request.recordsMax <= 0) {
-        // This consumer may have been woken for records that it left.
+        // Wake the next consumer, because this one may have been woken for records that it did not take.
         for (const queue of queues) queue.wake()
         return acquired
       }
@@ -65,7 +65,7 @@ export class ShareLeader implements LeaderQueues {
   }
 
   releaseMember({ groupId, memberId }: Member): void {
-    // A node that stops closes its clients' connections. That must not cost their records an attempt.
+    // A stopping node closes its clients' connections. That must not count as a failed delivery of their records.
     if (this.#queues.isStopping) return
     for (const queue of this.#queues.of(groupId)) {
       queue.core.releaseMember(memberId)
@@ -94,7 +94,8 @@ export class ShareLeader implements LeaderQueues {
       const minOne = locks.length === 0
       const isWanted = recordsMax > 0 && (minOne || bytesMax > 0) && queue.hasRecords && !signal.aborted
       const locked = isWanted ? await queue.lock(memberId, { recordsMax, bytesMax, minOne, as }) : null
-      // A last attempt must not share its response: one bad record among the others would use it up.
+      // A record's last delivery attempt gets a response of its own. Otherwise another bad record in the response could
+      // use up that attempt.
       const isKept = locked !== null && (minOne || !locked.taken.alone)
       if (locked !== null && !isKept) undo(queue, locked)
       const result = isKept ? acquiredOf(locked) : nothing(isWanted ? queue.readError : 'NONE')
@@ -119,7 +120,7 @@ function undo(queue: LedQueue, { taken }: Locked): void {
   queue.settle()
 }
 
-/** Each batch is cut down to the span of its acquired offsets. */
+/** Builds the result, trimming each batch to the span of its acquired offsets. */
 function acquiredOf({ taken: { acquired }, pieces }: Locked): Acquired {
   const batches: Buffer[] = []
   let first = 0
@@ -137,7 +138,10 @@ function acquiredOf({ taken: { acquired }, pieces }: Locked): Acquired {
   return { error: 'NONE', records: ropeFrom(batches), ranges }
 }
 
-/** Null for a type that is unknown, or a count of types that does not fit. The core checks the order of the ranges. */
+/**
+ * Converts wire ranges to acknowledgements. Returns null for an unknown type, or if the number of types does not match
+ * the range. The core checks the order of the ranges.
+ */
 function acknowledgementsOf(ranges: readonly AcknowledgedRange[]): Acknowledgement[] | null {
   const all: { from: number; to: number; type: AcknowledgeType }[] = []
   for (const { firstOffset, lastOffset, acknowledgeTypes: numbers } of ranges) {

@@ -15,18 +15,18 @@ export interface ShareSession extends Member {
   readonly signal: AbortSignal
 }
 
-/** What a ShareFetch changes of its session. A partition that is in both lists is forgotten. */
+/** The changes that a ShareFetch makes to its session. A partition in both lists is removed. */
 export interface SessionUpdate {
   readonly added: readonly QueuePartition[]
   readonly forgotten: readonly QueuePartition[]
-  /** The signal of the request's connection. The session lives as long as the connection of its latest fetch. */
+  /** The signal of the request's connection. The session ends when the connection of its latest fetch closes. */
   readonly connection: AbortSignal
 }
 
 export interface ShareSessionsParts {
   readonly sessionsMax: (groupId: string) => number
   readonly onEnd: (member: Member) => void
-  /** For tests. */
+  /** Overrides the limit on partitions in all sessions, for tests. */
   readonly partitionsMax?: number
 }
 
@@ -34,11 +34,11 @@ interface Session extends ShareSession {
   readonly partitions: Map<string, QueuePartition>
   readonly abort: AbortController
   nextEpoch: number
-  /** The sessions of its connection. */
+  /** All sessions of the same connection. */
   siblings: Set<Session> | null
 }
 
-/** Of all sessions together. A session also keeps partitions that do not exist here yet. */
+/** Limit on the partitions of all sessions together. It includes partitions that do not exist on this node yet. */
 const partitionsMaxDefault = 500_000
 const epochMax = 0x7fff_ffff
 
@@ -77,7 +77,10 @@ export class ShareSessions {
     return session
   }
 
-  /** Counts a request of an open session. After a final request the caller applies its acknowledgements, and calls `end`. */
+  /**
+   * Validates a request of an open session and advances its epoch. After a final request, the caller applies its
+   * acknowledgements and calls `end`.
+   */
   resume(member: Member, epoch: number, update: SessionUpdate | null): ShareSession | KafkaErrorName {
     if (epoch === shareEpochs.initial) return 'INVALID_SHARE_SESSION_EPOCH'
     const session = this.#sessions.get(memberKey(member))
@@ -93,7 +96,7 @@ export class ShareSessions {
     return session
   }
 
-  /** A partition that gave records goes to the end, so that a busy one cannot starve the others. */
+  /** Moves a partition that returned records to the end, so that a busy partition cannot starve the others. */
   noteServed(session: ShareSession, id: QueuePartition): void {
     const { partitions } = session as Session
     const key = partitionKey(id)
@@ -125,7 +128,10 @@ export class ShareSessions {
     session.siblings = siblings.add(session)
   }
 
-  /** A connection has one listener, however many sessions it opens. */
+  /**
+   * Returns a connection's sessions. Only one abort listener is registered per connection, however many sessions it
+   * opens.
+   */
   #sessionsOf(connection: AbortSignal): Set<Session> {
     const known = this.#byConnection.get(connection)
     if (known !== undefined) return known

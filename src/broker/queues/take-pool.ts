@@ -1,6 +1,7 @@
 /**
- * The takes that wait at this node for one group and topic. They share their requests: each leader has at most one request for locks in
- * flight, which carries all takes that wait, and a take is at one leader at a time. A leader that had nothing is watched, not polled.
+ * The takes that wait at this node for one group and topic. They share requests: each leader has at most one lock
+ * request in flight, which carries all waiting takes, and a take is sent to one leader at a time. A leader that had no
+ * records is watched instead of polled.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Storage } from '../../engine/api/storage.ts'
@@ -15,7 +16,7 @@ export interface TakePoolParts {
   readonly leaders: Leaders
   /** Frees the locks of records whose take has ended. */
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
-  /** The failure to report for what was thrown. */
+  /** Converts an exception to the failure to report. */
   failed(error: unknown): Failure
 }
 
@@ -27,9 +28,9 @@ export interface PooledTake {
 }
 
 interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
-  /** Rises with each arrival. */
+  /** Sequence number, in order of arrival. */
   number: number
-  /** By the monotonic clock. Until then it outlasts a partition without a leader, even if its own time is over. */
+  /** Until this monotonic time, the take keeps waiting for a leaderless partition even if its own wait has expired. */
   readonly graceUntilMs: number
   timer: Timer | null
   isAtLeader: boolean
@@ -40,7 +41,7 @@ interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
 interface Source {
   readonly partitions: number[]
   mayHaveRecords: boolean
-  /** It had nothing for the takes up to this number. */
+  /** The leader had no records for the takes up to this sequence number. */
   drainedThrough: number
   failure: Failure | null
   isLocking: boolean
@@ -51,7 +52,7 @@ const takesPerRequestMax = 1_000
 const watchMs = 30_000
 const watchAgainMs = 100
 const leaderlessMsMax = 1_900
-/** A take that nothing can serve ends at once with these. After other errors it waits on. */
+/** Permanent errors, which end all waiting takes immediately. After other errors the takes keep waiting. */
 const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
@@ -61,7 +62,9 @@ export class TakePool {
   readonly #topicId: TopicId
   /** In order of arrival. */
   readonly #waiters = new Set<Waiter>()
-  /** Their time is over. Each ends without records once every leader has had none since its arrival. */
+  /**
+   * Takes whose wait has expired. Each ends without records once every leader has reported none since the take arrived.
+   */
   readonly #overdue = new Set<Waiter>()
   /** The leader of each partition when `#sources` were made, and the source of each. */
   #leaders: readonly NodeId[] = []
@@ -102,7 +105,7 @@ export class TakePool {
         isAtLeader: false,
         end,
       }
-      // Nothing is known of a leader that was not watched meanwhile.
+      // A leader that was not watched while the pool was empty may have new records.
       if (this.#waiters.size === 0)
         for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched && source.failure === null
       this.#waiters.add(waiter)
@@ -117,7 +120,7 @@ export class TakePool {
     for (const waiter of this.#waiters) waiter.end(result)
   }
 
-  /** Also to be called after the metadata changed. Takes of one event loop iteration share a step. */
+  /** Schedules a step, which takes from the same event loop iteration share. Also call it after a metadata change. */
   schedule(): void {
     if (this.#isScheduled || this.#waiters.size === 0) return
     this.#isScheduled = true
@@ -153,14 +156,14 @@ export class TakePool {
       if (!source.mayHaveRecords && !source.isWatched && !source.isLocking) this.#guard(this.#watch(source))
   }
 
-  /** The oldest takes that are not at a leader. */
+  /** Returns the oldest takes that are not in a request to a leader. */
   #free(): Waiter[] {
     const free: Waiter[] = []
     for (const waiter of this.#waiters) if (!waiter.isAtLeader && free.push(waiter) === takesPerRequestMax) break
     return free
   }
 
-  /** The next partition in turn whose leader is to be asked. */
+  /** Returns the next partition, in round-robin order, whose leader is worth a lock request. */
   #next(isWorthAsking: (source: Source) => boolean): number | null {
     const count = this.#sourceOf.length
     for (let i = 0; i < count; i++) {
@@ -171,7 +174,7 @@ export class TakePool {
     return null
   }
 
-  /** "No records" is only said if every leader has said so. */
+  /** Ends a take that got no records. The result is empty only if no leader failed; otherwise it is that failure. */
   #endEmpty(waiter: Waiter): void {
     const failure = this.#sources.find(source => source.failure !== null)?.failure ?? null
     const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#parts.clock.monotonicMs() < waiter.graceUntilMs
@@ -183,7 +186,7 @@ export class TakePool {
     this.#overdue.delete(waiter)
     waiter.timer = this.#parts.clock.setTimer(waitMs, () => {
       this.#overdue.add(waiter)
-      // An earlier failure of a leader says nothing about now.
+      // An earlier failure may be outdated, so renumber the take to make it query every leader again.
       if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
       this.schedule()
     })
@@ -194,7 +197,7 @@ export class TakePool {
     const partitions = [...source.partitions.slice(at), ...source.partitions.slice(0, at)]
     const arrivals = this.#arrivals
     source.isLocking = true
-    // A watch that ends during the request sets it again.
+    // A watch that completes during the request sets this to true again.
     source.mayHaveRecords = false
     for (const waiter of waiters) waiter.isAtLeader = true
     if (waiters.length === takesPerRequestMax) this.schedule()
@@ -209,7 +212,8 @@ export class TakePool {
       }
       source.failure = failureIn(result)
       source.mayHaveRecords ||= result?.isDrained === false
-      // A leader that searches in vain, as among records that do not decode, must not hold a take beyond its time.
+      // Also treat a fruitless search as drained, for example among records that do not decode. Otherwise the leader
+      // could hold a take beyond its timeout.
       if (result?.isDrained !== false || takes.length === 0) source.drainedThrough = arrivals
       if (source.failure !== null && lasting.has(source.failure.error)) this.endAll(source.failure)
     } finally {
@@ -230,7 +234,7 @@ export class TakePool {
         partitions,
         waitMs: watchMs,
       })
-      // A leader that does not respond gets no takes, which would wait for it while others have records.
+      // Send no takes to an unresponsive leader, because they would wait for it while other leaders have records.
       if (failureIn(response) === null) source.mayHaveRecords = true
       else await sleep(clock, watchAgainMs)
     } finally {
@@ -239,7 +243,10 @@ export class TakePool {
     }
   }
 
-  /** False if the topic is gone. Requests to former leaders run to their end, and still serve their takes. */
+  /**
+   * Rebuilds the sources after a leader change. Returns false if the topic was deleted. Requests to former leaders run
+   * to completion, and still serve their takes.
+   */
   #followLeaders(): boolean {
     const partitions = this.#parts.storage.topicById(this.#topicId)?.partitions
     if (partitions === undefined) return false

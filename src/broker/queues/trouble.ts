@@ -1,10 +1,10 @@
-/** What is wrong with the queues that a node leads, as notes for health checks. Only that node knows it. */
+/** Turns problems of the queues that a node leads into health notes. Only the leader knows these problems. */
 import type { NodeId } from '../../base/ids.ts'
 import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { array, type Body, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
 
-/** Stuck queues that one node names. */
+/** Maximum number of stuck queues that one node lists. */
 export const namedMax = 100
 
 export const queueTroubleApi = peerApi(
@@ -16,7 +16,7 @@ export const queueTroubleApi = peerApi(
     body: {
       errorCode: int16,
       isMemoryFull: bool,
-      /** Dead letters that cannot be written, and the first queues that have such letters. */
+      /** The number of dead letters that cannot be written. `stuck` lists the first queues that have any. */
       stuckLetters: int64,
       stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
     },
@@ -33,7 +33,10 @@ export const lettersRemedy = 'Nothing is lost: the broker writes them once the d
 export const memoryFullText =
   'queues deliver no new records there. Let workers finish the delayed and retried records, reset or delete a large queue, or spread the partitions over more nodes'
 
-/** `mayName` tells whether the reader may see a queue's group and topic; the cause can name topics too. */
+/**
+ * Builds the health notes. `mayName` checks whether the caller may see a queue's group and topic. It also guards the
+ * cause, which can name topics.
+ */
 export function troubleNotes(
   byNode: ReadonlyMap<NodeId, QueueTrouble>,
   mayName: (queue: Stuck) => boolean,

@@ -1,7 +1,10 @@
 /** Waiting for records at a leader. */
 import type { Clock } from '../../io/clock.ts'
 
-/** Puts a listener into each list, until it is called, the time is over or the signal aborts. It leaves all lists at that moment. */
+/**
+ * Adds a callback to each list, and resolves when it is called, `waitMs` has passed or the signal aborts. The callback
+ * is then removed from all lists.
+ */
 export function untilCalled(
   lists: readonly Set<() => void>[],
   clock: Clock,

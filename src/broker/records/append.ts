@@ -1,6 +1,6 @@
 /**
- * What stands before a partition's log, whichever door a batch came through: topics that only brokers write to, the batch's
- * checksum and limits, transactions. Nothing here waits, so that offsets follow the order of the calls.
+ * The checks that precede an append, for every protocol: internal topics, the batch's checksum and limits, and
+ * transactions. They are all synchronous, so that offsets follow the order of the calls.
  */
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type {
@@ -30,17 +30,17 @@ import type { TransactionalAppends, TransactionalBatch } from './transactional-a
 
 export type RefusedAppend = Exclude<AppendOutcome, { readonly error: 'NONE' }>
 
-/** A batch's place among those of its client's connection, on this node or on a relay. */
+/** A batch's position in the order of its client's connection, which may be to this node or to a relay. */
 export interface OrderedPlace extends BatchOrder {
   readonly order: {
     readonly id: number
     readonly mayWait?: boolean
-    /** Returns the refusal that the batch shares with an earlier one. */
+    /** Registers the batch. Returns an error if it must fail because an earlier batch was refused, otherwise null. */
     arrive(place: OrderedPlace, header: BatchHeader, partition: PartitionStore): RefusedAppend | null
   }
 }
 
-/** A batch of a Produce request, on any node. Access has been checked. */
+/** A batch of a Produce request, on any node. It is already authorized. */
 export interface ProducedBatch {
   readonly topic: Topic
   readonly partition: PartitionStore
@@ -63,7 +63,7 @@ export const timedOutAppend: RefusedAppend = {
 }
 export const failedAppend: RefusedAppend = { error: 'UNKNOWN_SERVER_ERROR', message: 'The append failed.' }
 
-/** The other doors have no producers with transactions. */
+/** The gateway's protocols do not support transactional producers. */
 const noTransactionsHere: RefusedAppend = {
   error: 'INVALID_TXN_STATE',
   message: 'Transactional batches must be sent with the Kafka protocol.',
@@ -74,10 +74,10 @@ const noTransactionalId: RefusedAppend = {
   message: 'A transactional batch came in a request without a transactional id.',
 }
 
-/** From this version of Produce on, a partition comes into the transaction with its first batch (KIP-890). */
+/** From this version of Produce, a partition is added to the transaction implicitly by its first batch (KIP-890). */
 const addsSince = 12
 
-/** On the partition's leader. */
+/** Validates and appends a batch. Runs on the partition's leader. */
 export function appendProduced(
   { topic, partition, records, acks, produceVersion, transactionalId, untilMs }: ProducedBatch,
   place: OrderedPlace,
@@ -104,7 +104,7 @@ export function appendInTransaction(
   return appends.append({ ...asked, transactionalId, adds: produceVersion >= addsSince })
 }
 
-/** What groups and transactions write about themselves comes from coordinators, which do not come this way. */
+/** Refuses writes to internal topics. The coordinators that write them do not use this path. */
 export function refuseTopic({ internal, name }: Topic): RefusedAppend | null {
   return internal ? { error: 'INVALID_TOPIC_EXCEPTION', message: `Only brokers write to ${name}.` } : null
 }
@@ -113,7 +113,7 @@ export function noPartition(error: RefusedAppend['error']): RefusedAppend {
   return { error, message: `The partition cannot be written here: ${error}.` }
 }
 
-/** What the topic asks of a batch; `produceVersion` decides which codecs are known. */
+/** Returns the topic's validation rules for a batch. `produceVersion` determines which codecs are allowed. */
 export function rulesOf({ settings }: Topic, produceVersion: number, nowMs: number): BatchRules {
   return {
     produceVersion,
@@ -125,7 +125,11 @@ export function rulesOf({ settings }: Topic, produceVersion: number, nowMs: numb
   }
 }
 
-/** Appends what should be one record batch; those of transactions go another way, where the door has one for them. A refusal is there at once, anything else when it is as durable as `acks` asks. */
+/**
+ * Validates `records` as a single record batch and appends it. A transactional batch goes to `kafka.inTransaction`, and
+ * is refused without `kafka`. A refusal is returned synchronously. Otherwise the promise resolves when the batch is as
+ * durable as `acks` requires.
+ */
 export function appendBatch(
   topic: Topic,
   partition: PartitionStore,
@@ -134,7 +138,7 @@ export function appendBatch(
   rules: BatchRules,
   kafka: {
     readonly untilMs: number
-    /** Null where the batch has no order to keep. */
+    /** Null if the batch has no ordering constraint. */
     readonly place: OrderedPlace | null
     readonly inTransaction: (batch: Batch) => RefusedAppend | Promise<AppendOutcome>
   } | null = null,
@@ -154,7 +158,7 @@ export function appendBatch(
   return isTransactional ? kafka.inTransaction(timed) : partition.append(timed, acks)
 }
 
-/** Which records a refused batch was refused for: only timestamps are looked at, and those of a compressed batch are not. */
+/** Returns the per-record errors of a refused batch. Only timestamps are checked, and only in uncompressed batches. */
 function recordErrorsOf(records: Rope | null, batch: RefusedBatch, rules: BatchRules): readonly RecordError[] {
   const header = batch.error === 'INVALID_TIMESTAMP' && records !== null ? readBatchHeaderOfRope(records) : null
   if (records === null || header === null || codecOfBatch(header) !== 'none') return []

@@ -1,6 +1,6 @@
 /**
- * Records as programs want them, out of the batches that a partition gives: decompressed, one by one, from an offset on. Kafka's
- * clients do this for themselves; the other doors have it done here.
+ * Decompresses and decodes a partition's batches into individual records, starting at an offset. Kafka clients do this
+ * themselves; the broker does it for gateway clients.
  */
 import { advance, type Offset } from '../../base/ids.ts'
 import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
@@ -19,20 +19,23 @@ import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 
 export interface DecodeBounds {
   readonly recordsMax: number
-  /** Of decompressed batches: the one that goes past it is the last. */
+  /** Limit on decompressed bytes. The batch that exceeds it is the last one decoded. */
   readonly bytesMax: number
 }
 
 export interface Decoded {
-  /** In memory of their own: the log's may be given back. */
+  /** The records are copies, so the log's memory may be released. */
   readonly records: readonly KafkaRecord[]
-  /** Where reading goes on. */
+  /** The offset for the next read. */
   readonly next: Offset
-  /** What came next does not decode: why, and where reading can go on behind it. Null when there was no such thing. */
+  /** Set if the next batch does not decode: the reason, and the offset after that batch. Otherwise null. */
   readonly damage: { readonly why: string; readonly next: Offset } | null
 }
 
-/** The records from `from` on in whole batches, of which the first may begin before it; without those of transactions that were aborted. */
+/**
+ * Decodes the records at or after `from`, skipping aborted transactions. `batches` holds whole batches, and the first
+ * may begin before `from`.
+ */
 export async function decodeRecords(
   batches: Rope,
   from: Offset,
@@ -65,7 +68,10 @@ export async function decodeRecords(
   return { records, next, damage: null }
 }
 
-/** Asked of batches in order: a producer's records are hidden from where its transaction began to the marker that aborts it. */
+/**
+ * Returns a predicate for the batches of aborted transactions, which must be called in offset order. A producer's
+ * batches are hidden from the transaction's first offset up to its abort marker.
+ */
 export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: BatchHeader) => boolean {
   const begins = new Map<number, number[]>()
   for (const { producerId, firstOffset } of aborted)
@@ -73,18 +79,21 @@ export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: Batch
   return ({ attributes, producerId, baseOffset }) => {
     const firsts = begins.size === 0 ? undefined : begins.get(producerId)
     if (firsts?.[0] === undefined || firsts[0] > baseOffset || (attributes & transactionalBit) === 0) return false
-    // Behind its first record, and before any other of its transactions: its end.
+    // The producer's first marker after the transaction's first offset ends that transaction.
     if (attributes & controlBit) firsts.shift()
     return true
   }
 }
 
-/** A batch's records; or why it has none that can be read, which is its producer's doing: brokers do not look inside. */
+/**
+ * Returns a batch's records, or the reason why they cannot be decoded. That is the producer's fault: the broker stores
+ * batches without parsing them.
+ */
 async function unfold(header: BatchHeader, body: Rope, compute: Compute): Promise<KafkaRecord[] | string> {
   const codec = codecOfBatch(header)
   if (codec === null) return 'the batch is compressed in an unknown way'
   try {
-    // A copy, as the log uses its memory again.
+    // Copy the bytes, because the log reuses its memory.
     const plain =
       codec === 'none' ? Buffer.concat(body.chunks) : await compute.decompress(codec, body, unfoldedBytesMax)
     return readRecords(header, ropeOf(plain))
@@ -94,7 +103,7 @@ async function unfold(header: BatchHeader, body: Rope, compute: Compute): Promis
   }
 }
 
-/** About: what surrounds keys and values is left out. */
+/** Approximate size of the records: only keys and values are counted. */
 function unfoldedBytesOf(records: readonly KafkaRecord[]): number {
   let bytes = 0
   for (const { key, value } of records) bytes += (key?.length ?? 0) + (value?.length ?? 0)

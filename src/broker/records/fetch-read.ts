@@ -1,4 +1,4 @@
-/** Reads what a fetch wants, partition by partition in the order in which it was asked for, within the bytes it allows. */
+/** Reads the partitions of a fetch in request order, within its byte limits. */
 import { TidelogError } from '../../base/errors.ts'
 import { advance, type LeaderEpoch, type NodeId, type Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -10,25 +10,28 @@ import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 
 export interface Wanted {
-  /** Null where there is nothing to read; `error` says why. */
+  /** Null if the partition cannot be read; `error` says why. */
   readonly partition: PartitionStore | null
   readonly error: KafkaErrorName
   readonly from: Offset
   readonly bytesMax: number
-  /** Only what is committed is read, up to the last stable offset. */
+  /** True for `read_committed`, which reads only up to the last stable offset. */
   readonly isCommitted: boolean
-  /** As of a `ReadRequest`. */
+  /** See `ReadRequest.isUnseen`. */
   readonly isUnseen: boolean
-  /** Who led the partition when it was found here; what is true under another leader is asked of that one. */
+  /** The partition's leader at the time of the lookup. If the leader changes, the partition must be looked up again. */
   readonly leader: NodeId
   readonly leaderEpoch: LeaderEpoch
-  /** This node serves it as a follower. */
+  /** True if this node serves the read as a follower. */
   readonly isFollowed: boolean
-  /** The response, where the consumer is sent to another node. */
+  /** The result to return if the consumer is redirected to another node. */
   readonly referral?: Found
 }
 
-/** Whether the partition is still led, and followed here, as it was when it was found. */
+/**
+ * Whether the partition has the same leader and epoch as at the lookup, and, for a follower read, this node is still a
+ * read replica.
+ */
 export function isLedAsFound({ partition, leader, leaderEpoch, isFollowed }: Wanted): boolean {
   if (partition === null) return true
   if (isFollowed && partition.isReadReplica !== true) return false
@@ -59,7 +62,7 @@ export function notWanted(error: KafkaErrorName, from: Offset): Wanted {
   }
 }
 
-/** Up to where the reader of a partition may see it. */
+/** Returns the end of the offsets that the consumer may see at its isolation level. */
 export function readableEnd(partition: PartitionStore, { isCommitted }: Wanted): Offset {
   return (isCommitted ? partition.lastStableOffset : null) ?? partition.highWatermark
 }
@@ -73,30 +76,31 @@ const unbounded: AnswerMemory = {
 export interface Found {
   readonly error: KafkaErrorName
   readonly records: Rope
-  /** Whose records in `records` are not to be shown. Of readers of what is committed. */
+  /** The aborted transactions in `records`, which the consumer must skip. Only for `read_committed`. */
   readonly aborted?: readonly AbortedTransaction[]
-  /** -1 where it is not known. */
+  /** -1 if unknown. */
   readonly highWatermark: number
-  /** -1 where it is not known. */
+  /** -1 if unknown. */
   readonly lastStableOffset: number
   readonly logStartOffset: number
   /** The node that the consumer should fetch from instead. */
   readonly readReplica?: NodeId
   /** See `ReadOutcome`. */
   readonly isLate?: boolean
-  /** Gives the records back, see `ReadOutcome`. */
+  /** Releases the records' memory. See `ReadOutcome`. */
   readonly release?: (() => void) | undefined
 }
 
 /**
- * Whole batches only. The first batch of all comes back however large it is, so that a consumer is never stuck behind it;
- * after that both bounds hold, and partitions for which nothing is left come back empty.
+ * Reads whole batches from each partition in order. The very first batch is returned however large it is, so that a
+ * consumer never gets stuck behind it. After that both the partition's and the total limit apply, and partitions beyond
+ * the total come back empty.
  *
- * While one is read from its file the next one is, too, so that the disk is at work while what came of the first is checked. It is only that
- * one, because producers need the same few threads.
+ * While one partition is read from its file, the next one's read is started, so that the disk is busy while the first
+ * result is verified. Only one read runs ahead, because producers need the same few threads.
  *
- * `changed` has the places of partitions that are read even though their high watermark says that there is nothing new. What is read counts in
- * `memory` until it is released, and is no more than that has room for.
+ * `changed` holds the indexes of partitions to read even if their high watermark shows nothing new. The records read
+ * are charged to `memory` until they are released, and are limited by its free space.
  */
 export async function readInOrder(
   wanted: readonly Wanted[],
@@ -120,7 +124,7 @@ export async function readInOrder(
       const { partition, lastStableOffset, to, read } = ahead ?? begin(want, left, first, patience, memory)
       const next = wanted[place + 1]
       ahead = null
-      // Only where what comes of this one makes no difference to what the next is asked for.
+      // Start the next read early only if this read's result cannot change its limits.
       const isNextSure =
         read instanceof Promise && !first && next !== undefined && left - want.bytesMax >= next.bytesMax
       if (isNextSure && withoutReading(next, left, first, changed.has(place + 1)) === null) {
@@ -145,7 +149,7 @@ export async function readInOrder(
 interface Reading {
   readonly partition: PartitionStore
   readonly lastStableOffset: Offset | null
-  /** Where what is committed ends, for those who read nothing else. */
+  /** The last stable offset for a `read_committed` read, otherwise null. */
   readonly to: Offset | null
   readonly read: ReadOutcome | Promise<ReadOutcome>
 }
@@ -165,15 +169,18 @@ function begin(
   const request =
     to === null ? { from, bytesMax, minOne, patience, isUnseen } : { from, bytesMax, minOne, patience, isUnseen, to }
   const read = charged(memory, bytesMax, () => partition.read(request))
-  // Whoever waits for it hears of it, and that may be later.
+  // Prevent an unhandled rejection; the caller awaits the read later and gets the error then.
   if (read instanceof Promise) read.catch(() => undefined)
   return { partition, lastStableOffset, to, read }
 }
 
-/** No file is read further at a time. */
+/** Maximum size of a single file read. */
 const readBytesMax = 4 << 20
 
-/** Counts what may be read before it is, because many read at a time; then what was read, until it is released. */
+/**
+ * Runs a read and charges it to `memory`. The expected size is charged in advance, because many reads run concurrently.
+ * Afterwards the actual size stays charged until the records are released.
+ */
 function charged(
   memory: AnswerMemory,
   bytesMax: number,
@@ -211,7 +218,7 @@ function charged(
 function foundOf(outcome: ReadOutcome & Pick<Found, 'aborted'>, lastStableOffset: number): Found {
   const { error, records, highWatermark, logStartOffset, release, aborted, isLate } = outcome
   if (aborted !== undefined || isLate !== undefined) return { ...outcome, lastStableOffset }
-  // A spread costs many times as much.
+  // The fields are listed explicitly because an object spread is many times slower.
   return { error, records, highWatermark, lastStableOffset, logStartOffset, release }
 }
 
@@ -220,7 +227,10 @@ function isAllCommitted(partition: PartitionStore, from: Offset, to: Offset, out
   return to >= outcome.highWatermark && !partition.mayHaveAborted(from) && outcome.isReplaced?.() !== true
 }
 
-/** What lies behind `to` comes along where it is read elsewhere. */
+/**
+ * Trims a read to the last stable offset `to`, and adds its aborted transactions. A read from another node or the
+ * object store can include batches beyond `to`.
+ */
 async function committedOnly(
   partition: PartitionStore,
   from: Offset,
@@ -252,7 +262,9 @@ async function committedOnly(
   }
 }
 
-/** How much of it ends at or below `limit`, and where; null where nothing does. */
+/**
+ * Returns the size and end offset of the leading batches that end at or below `limit`. `end` is null if there are none.
+ */
 export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): { bytes: number; end: Offset | null } {
   if (records instanceof RecordsInFile) {
     const { end } = records.place
@@ -272,12 +284,12 @@ export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): {
   return { bytes: at, end }
 }
 
-/** For whom only what is committed is there: it ends where the log is stable. */
+/** Reports the last stable offset as the high watermark, for `read_committed` callers. */
 export function upToStable(found: Found): Found {
   return { ...found, highWatermark: found.lastStableOffset }
 }
 
-/** What was found without its records, which are given back. */
+/** Releases a result's records, and returns the result without them. */
 export function withoutRecords({ error, highWatermark, lastStableOffset, logStartOffset, release }: Found): Found {
   release?.()
   return { error, records: emptyRope, highWatermark, lastStableOffset, logStartOffset }
@@ -293,20 +305,23 @@ export function nothingFound(error: KafkaErrorName): Found {
   return { error, records: emptyRope, highWatermark: -1, lastStableOffset: -1, logStartOffset: -1 }
 }
 
-/** What a fetch finds in a partition that this node leads, if the consumer is at its end; else null. */
+/** Returns the empty result if this node leads the partition and the consumer is at its end, otherwise null. */
 export function foundAtEnd(want: Wanted): Found | null {
   const found = want.partition === null || want.isFollowed ? null : withoutReading(want, 1, true, false)
   return found?.error === 'NONE' ? found : null
 }
 
-/** Most partitions of most fetches have nothing new, which costs no more than a comparison. */
+/**
+ * Returns the result if no read is needed, otherwise null. Most partitions in most fetches have no new records, and
+ * cost only a comparison.
+ */
 function withoutReading(want: Wanted, left: number, first: boolean, changed: boolean): Found | null {
   const { partition } = want
   if (partition === null) return want.referral ?? nothingFound(want.error)
   const { highWatermark, lastStableOffset, logStartOffset } = partition
-  // It leads, and others are yet to tell which transactions are open.
+  // This node leads, but has not yet learned from other nodes which transactions are open.
   if (want.isCommitted && lastStableOffset === null) return nothingFound('OFFSET_NOT_AVAILABLE')
-  // A follower hears of a commit a moment after the leader's consumers do.
+  // A follower learns of a commit slightly later than the leader's consumers, so a consumer can be ahead of it.
   const isAhead = want.isFollowed && want.from > highWatermark
   const upToDate = isAhead || (want.from === (want.isCommitted ? lastStableOffset : highWatermark) && !changed)
   return upToDate || (left === 0 && !first)
@@ -314,11 +329,11 @@ function withoutReading(want: Wanted, left: number, first: boolean, changed: boo
     : null
 }
 
-/** Memory for records on their way to clients. */
+/** The memory budget for records in responses to clients. */
 export interface AnswerMemory {
-  /** How much may be read for an answer now. One batch may be, whatever its size. */
+  /** How many bytes may be read for a response now. One batch is always allowed, whatever its size. */
   readonly roomBytes: number
   charge(bytes: number): void
-  /** It holds so much less. */
+  /** Returns `bytes` to the budget. */
   release(bytes: number): void
 }

@@ -1,10 +1,11 @@
 /**
- * Fetch sessions (KIP-227): the broker remembers which partitions a consumer follows, so that a request says only what
- * changed and a response only what is new.
+ * Fetch sessions (KIP-227): the broker remembers which partitions a consumer reads, so that requests and responses
+ * contain only what has changed.
  *
- * A cache: at its bounds a new session is refused, which clients take for a full fetch each time. A session that was not
- * used for two minutes makes room. What a session was told is remembered with it; a client that missed an answer sends the
- * wrong epoch next, is told so and starts over, so that nothing is ever left out for it.
+ * The sessions are a bounded cache. When it is full, a new session is refused and the client falls back to full
+ * fetches. A session that was unused for two minutes can be evicted. Each session remembers the offsets last sent to
+ * its client. A client that missed a response sends the wrong epoch next, gets an error and starts over, so it never
+ * misses an update.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -16,34 +17,36 @@ import { RepeatedFetches } from './repeated-fetches.ts'
 export interface FetchSession {
   readonly id: number
   readonly principal: string
-  /** Whether its partitions are named by topic id; a client that changes its mind must start over. */
+  /**
+   * Whether the session identifies topics by id. A client that switches between ids and names must start a new session.
+   */
   readonly byTopicId: boolean
   /** By `partitionKey`. */
   readonly partitions: Map<string, FetchPartition>
   readonly idle: IdlePartitions
-  /** The highest rank that a partition has. */
+  /** The highest `rank` assigned to a partition so far. */
   lastRank: number
-  /** What the next request must say. */
+  /** The epoch that the next request must have. */
   epoch: number
   usedMs: number
 }
 
-/** Epochs with a meaning of their own. */
+/** The special session epochs: `initial` opens a session, and `final` closes it or uses none. */
 export const sessionEpochs = { initial: 0, final: -1 } as const
 
-/** How long a session may rest before another may take its place. Kafka's figure. */
+/** How long a session must be unused before it can be evicted; the same as in Kafka. */
 const evictableAfterMs = 120_000
-/** How many partitions all sessions may remember together: some 600 bytes each. */
+/** Limit on the partitions of all sessions together. Each takes about 600 bytes. */
 const partitionsMaxDefault = 500_000
 
 export class FetchSessions {
-  /** What is remembered of consumers that have no session. */
+  /** The last fetches of consumers that have no session. */
   readonly repeated = new RepeatedFetches()
   readonly #clock: Clock
   readonly #random: Random
   readonly #sessionsMax: number
   readonly #partitionsMax: number
-  /** In order of last use. */
+  /** Sessions by id, least recently used first. */
   readonly #sessions = new Map<number, FetchSession>()
   #partitions = 0
 
@@ -58,7 +61,7 @@ export class FetchSessions {
     return this.#sessions.size
   }
 
-  /** A new session; null at a bound. */
+  /** Opens a new session. Returns null if the cache is full. */
   open(principal: string, byTopicId: boolean, partitions: Map<string, FetchPartition>): FetchSession | null {
     if (!this.#makeRoom(partitions.size)) return null
     const session: FetchSession = {
@@ -80,7 +83,10 @@ export class FetchSessions {
     return session
   }
 
-  /** The session that a request goes on with; its epoch moves on. A session is found only by whom it belongs to. */
+  /**
+   * Finds the session for an incremental fetch and advances its epoch. Only the principal that opened a session can use
+   * it.
+   */
   resume(id: number, epoch: number, principal: string, byTopicId: boolean): FetchSession | KafkaErrorName {
     const session = this.#sessions.get(id)
     if (session === undefined || session.principal !== principal) return 'FETCH_SESSION_ID_NOT_FOUND'
@@ -93,7 +99,10 @@ export class FetchSessions {
     return session
   }
 
-  /** Adds partitions to a session and takes others out. False at the bound: the session is closed then. */
+  /**
+   * Adds, updates and removes partitions of a session. If that exceeds the partition limit, it closes the session and
+   * returns false.
+   */
   update(session: FetchSession, wanted: readonly FetchPartition[], forgotten: readonly string[]): boolean {
     const before = session.partitions.size
     for (const partition of wanted) {
@@ -135,7 +144,7 @@ export class FetchSessions {
     session.idle.activateAll()
   }
 
-  /** Drawn, so that nobody comes upon another's session by counting. */
+  /** Returns an unused session id. Ids are random, so that a client cannot guess another client's session. */
   #freeId(): number {
     for (;;) {
       const id = this.#random.bytes(4).readUInt32BE(0) & 0x7fff_ffff
@@ -144,7 +153,7 @@ export class FetchSessions {
   }
 }
 
-/** The other partitions of the session are read before it from now on. */
+/** Moves a partition to the end of the session's read order. */
 export function moveToEnd(session: FetchSession, partition: FetchPartition): void {
   partition.rank = ++session.lastRank
 }
@@ -153,7 +162,10 @@ export function partitionKey(topic: string, topicId: TopicId, partition: number)
   return `${topic === '' ? topicId : topic}/${partition}`
 }
 
-/** Partitions as a session keeps them. The last mention of a partition counts, at the place of the first. */
+/**
+ * Indexes partitions by `partitionKey`. A duplicate keeps the position of its first occurrence and the values of its
+ * last.
+ */
 export function partitionsByKey(partitions: readonly FetchPartition[]): Map<string, FetchPartition> {
   const byKey = new Map<string, FetchPartition>()
   for (const partition of partitions) remember(byKey, partition)

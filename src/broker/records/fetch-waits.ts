@@ -1,6 +1,7 @@
 /**
- * Fetches that wait for more. A partition that changes wakes those that want it; each then counts only what is new in the
- * partitions that changed, once, however often it is woken. Nothing is held while waiting: the fetch reads again at the end.
+ * Delayed fetches, which wait for more data. A change in a partition wakes the fetches that read it. Each fetch then
+ * counts only the new bytes in the changed partitions, and counts them once however often it is woken. A waiting fetch
+ * holds no records; it reads again when the wait ends.
  */
 import type { Offset } from '../../base/ids.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -11,19 +12,22 @@ import type { IdlePartitions } from './idle-partitions.ts'
 
 export interface WaitRequest {
   readonly wanted: readonly Wanted[]
-  /** What was found just now. */
+  /** The results of the read that preceded the wait. */
   readonly found: readonly Found[]
-  /** The fetch's other partitions. Each is watched like the wanted ones once it changes, at the next place behind them. */
+  /**
+   * The fetch's idle partitions. When one changes, it is watched like those in `wanted`, and gets the next index after
+   * them.
+   */
   readonly idle?: IdlePartitions | null
-  /** How many more bytes are worth an answer. */
+  /** How many more bytes are needed to end the wait. */
   readonly bytesMissing: number
   readonly waitMs: number
   readonly signal: AbortSignal
 }
 
-/** How many partitions may be watched for waiting fetches: some 300 bytes each. */
+/** Limit on the partitions watched for all waiting fetches. Each takes about 300 bytes. */
 const watchedMaxDefault = 500_000
-/** At that bound a fetch watches nothing and looks again after so long. */
+/** Above that limit a fetch watches no partitions, and waits at most this long. */
 const unwatchedWaitMs = 500
 
 export class FetchWaits {
@@ -36,14 +40,14 @@ export class FetchWaits {
     this.#watchedMax = watchedMax
   }
 
-  /** Partitions being watched now. */
+  /** Number of partitions currently watched. */
   get watched(): number {
     return this.#watched
   }
 
   /**
-   * Resolves when there is enough, when something else happened that the client should know, or when the time is over;
-   * with the places of the partitions that changed.
+   * Resolves when enough bytes have arrived, when an error or a leader change must be reported, or when the wait
+   * expires. Returns the indexes of the partitions that changed.
    */
   async until(request: WaitRequest): Promise<ReadonlySet<number>> {
     const { wanted, found, signal } = request
@@ -71,7 +75,7 @@ interface Watch {
   readonly place: number
   readonly partition: PartitionStore
   readonly wanted: Wanted
-  /** Bytes below are counted. */
+  /** Bytes below this offset are already counted. */
   countedTo: Offset
   queued: boolean
 }
@@ -108,7 +112,7 @@ class FetchWait {
     const countedTo = Math.max(from, seen) as Offset
     const watch: Watch = { place, partition, wanted: want, countedTo, queued: false }
     this.#unsubscribers.push(partition.onChange(() => this.#onChange(watch)))
-    // It may have changed since it was read.
+    // The partition may have changed between the read and this subscription.
     if (hasChanged || readableEnd(partition, want) !== seen || !isLedAsFound(want)) this.#onChange(watch)
   }
 
@@ -128,7 +132,7 @@ class FetchWait {
     this.#queue.push(watch)
     if (this.#counting) return
     this.#counting = true
-    // What else changes in this turn is counted together.
+    // Defer to a microtask, so that all changes of the current synchronous run are counted together.
     void Promise.resolve().then(() => this.#count())
   }
 
@@ -137,7 +141,7 @@ class FetchWait {
       for (let watch = this.#queue.pop(); watch !== undefined; watch = this.#queue.pop()) {
         watch.queued = false
         if (!this.#isPlainlyEnough(watch) && !(await this.#isEnough(watch))) continue
-        // Nothing more is counted: `#counting` stays set.
+        // `#counting` stays set, so that no further counting starts.
         return this.end()
       }
     } catch (error) {
@@ -150,11 +154,14 @@ class FetchWait {
     return (this.#bytesMissing <= 1 && readableEnd(partition, wanted) > countedTo) || !isLedAsFound(wanted)
   }
 
-  /** Counts on from where it stopped, so that a batch that did not fit into one read is counted by the next. */
+  /**
+   * Counts the new bytes from `countedTo` onwards, and returns whether the wait should end. A batch that did not fit
+   * into one read is counted by the next.
+   */
   async #isEnough(watch: Watch): Promise<boolean> {
     const { partition } = watch
     if (watch.wanted.isFollowed && watch.countedTo > partition.highWatermark) return false
-    // Read at least once: that the partition is gone, or its start has moved, shows there.
+    // Read at least once, because only a read reveals that the partition was deleted or its log start offset has moved.
     do {
       const { records, error, release } = await partition.read({
         from: watch.countedTo,

@@ -1,29 +1,30 @@
 /**
- * The partitions of one consumer that a fetch need not look at. A partition is idle while the consumer is at its end and nothing has
- * changed: it is then watched instead of read, so that a fetch costs only what has changed. Any change makes it active again, and it
- * takes the ordinary path until the start of a later fetch finds it at its end.
+ * Tracks which of a consumer's partitions a fetch can skip. A partition is idle while the consumer is at its end and
+ * nothing has changed. An idle partition is watched instead of read, so the cost of a fetch depends only on what has
+ * changed. Any change makes the partition active again, and it is read normally until a later fetch starts with the
+ * consumer at its end.
  *
- * A partition does not report everything that a fetch depends on. `begin` covers the rest.
+ * Partitions do not signal every change that affects a fetch. `begin` checks for the others.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import { type Found, isLedAsFound, type Wanted } from './fetch-read.ts'
 
-/** What a consumer wants of one partition. */
+/** A consumer's fetch state for one partition. */
 export interface FetchPartition {
-  /** Empty where the request names topics by id. */
+  /** Empty if the request identifies topics by id. */
   readonly topic: string
   readonly topicId: TopicId
   readonly partition: number
   fetchOffset: number
   bytesMax: number
   currentLeaderEpoch: number
-  /** What the session's last answer said; -1 forces the next one to say it. */
+  /** The high watermark in the session's last response. -1 forces the next response to include this partition. */
   toldHighWatermark: number
   toldLogStart: number
   /** Partitions are read in the order of their ranks. */
   rank?: number
-  /** What it was when it last became idle. */
+  /** The partition's state when it last became idle. */
   idle?: Idle | undefined
 }
 
@@ -46,7 +47,7 @@ export function askedPartition(
   }
 }
 
-/** What a partition was when it became idle. */
+/** A partition's state at the time it became idle. */
 export interface Idle {
   readonly asked: FetchPartition
   readonly wanted: Wanted
@@ -54,11 +55,14 @@ export interface Idle {
   readonly unsubscribe: () => void
 }
 
-/** Rare states come without a report, such as a replica that turns out to be corrupt. All partitions are looked at this often. */
+/**
+ * Interval at which all partitions are read, idle or not. Some rare changes are not signalled, such as a replica that
+ * turns out to be corrupt.
+ */
 export const fullScanMs = 5_000
 
 export class IdlePartitions {
-  /** Fetches that are being served for this consumer. Only one that is alone may skip partitions. */
+  /** Number of this consumer's fetches in progress. A fetch may skip partitions only if it is the only one. */
   fetches = 0
   readonly #active = new Set<FetchPartition>()
   readonly #idle = new Set<Idle>()
@@ -71,23 +75,24 @@ export class IdlePartitions {
     return this.#idle.size
   }
 
-  /** Those that were idle at `begin` or later, and have changed since. */
+  /** The partitions that were idle at or after the last `begin`, and have changed since. */
   get woken(): readonly Idle[] {
     return this.#woken
   }
 
-  /** As they were found when they became idle. */
+  /** The idle partitions, with their state when they became idle. */
   get all(): Iterable<Idle> {
     return this.#idle
   }
 
   /**
-   * A fetch begins; returns the active partitions in their order. `conditions`: what else its results depend on, such as the ACLs.
-   * If one of them is not as at the last fetch, all partitions are active.
+   * Starts a fetch, and returns the active partitions in read order. `conditions` are the other inputs that the results
+   * depend on, such as the ACLs. If any of them differs from the last fetch, all partitions become active.
    */
   begin(conditions: readonly unknown[], nowMs: number): FetchPartition[] {
     const isSame = conditions.every((condition, i) => condition === this.#conditions[i])
-    // A node that the controller declares down loses all its partitions at once, and none of them reports it.
+    // Check one sample partition: a node that the controller declares down loses all its partitions at once, and none
+    // of them signals it.
     const [sample] = this.#idle
     if (!isSame || nowMs - this.#scannedMs >= fullScanMs || (sample !== undefined && !isLedAsFound(sample.wanted))) {
       this.activateAll()
@@ -98,12 +103,12 @@ export class IdlePartitions {
     return [...this.#active].sort(byRank)
   }
 
-  /** The fetch has taken them among its active partitions. */
+  /** Clears `woken`, after the fetch has added those partitions to its active ones. */
   forgetWoken(): void {
     this.#woken = []
   }
 
-  /** The caller has just seen that the consumer is at the end of this active partition. */
+  /** Marks an active partition as idle. The caller has just verified that the consumer is at its end. */
   makeIdle(asked: FetchPartition, wanted: Wanted, found: Found): void {
     const idle = { asked, wanted, found, unsubscribe: wanted.partition!.onChange(() => this.activate(asked)) }
     asked.idle = idle
@@ -111,7 +116,7 @@ export class IdlePartitions {
     this.#idle.add(idle)
   }
 
-  /** It is new, or has changed, or the consumer wants something else of it. */
+  /** Marks a partition as active because it is new, it has changed, or the consumer's request for it has changed. */
   activate(asked: FetchPartition): void {
     this.#active.add(asked)
     const { idle } = asked
@@ -121,7 +126,7 @@ export class IdlePartitions {
     this.#onWake?.(idle)
   }
 
-  /** Also to be called when the consumer is forgotten: nothing is watched afterwards. */
+  /** Makes all partitions active, which stops watching them. Also call it when the consumer's state is dropped. */
   activateAll(): void {
     for (const { asked } of this.#idle) this.activate(asked)
   }
@@ -131,7 +136,10 @@ export class IdlePartitions {
     this.#active.delete(asked)
   }
 
-  /** For a fetch that waits: calls back for each of `woken`, now and later. Returns the unsubscriber. */
+  /**
+   * For a waiting fetch: calls `listener` for each partition in `woken`, now and later. Returns a function that
+   * unsubscribes.
+   */
   onWake(listener: (idle: Idle) => void): () => void {
     this.#onWake = listener
     for (const idle of this.#woken) listener(idle)

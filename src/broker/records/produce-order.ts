@@ -1,10 +1,12 @@
 /**
- * Keeps a producer's batches in order across retriable refusals. A client sends many batches without waiting. If one is refused and
- * the next is written, the retry lands behind it. So after a retriable refusal, the batches of that partition which are already under
- * way on the connection get the same error: a fence stands until the client has seen it.
+ * Keeps a producer's batches in order across retriable errors. A client pipelines many batches. If one is refused and
+ * the next is written, the retry of the first lands after it. So after a retriable error, that partition's other
+ * batches in flight on the connection get the same error. This fence stays in place until the client has seen the
+ * error.
  *
- * An idempotent producer shows by its sequence numbers when it retries. Without them the broker cannot tell a retry from a batch that
- * was still in the socket. So it holds the response back until the client has paused: what comes after that was sent after the error.
+ * An idempotent producer's sequence numbers show when it retries. Without them the broker cannot distinguish a retry
+ * from a batch that was still in the socket. It therefore holds the response back until the client has paused, so that
+ * any later batch was sent after the error.
  */
 import { NewestMap } from '../../base/newest-map.ts'
 import { isBehindGap } from '../../engine/api/sequence-gap.ts'
@@ -16,7 +18,7 @@ import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
 import { ProducerPace } from './producer-pace.ts'
 
-/** Errors after which a client sends the same batch again, and which are not about its content. */
+/** Errors after which a client resends the same batch, and which are unrelated to its content. */
 export const retriable: ReadonlySet<KafkaErrorName> = new Set([
   'UNKNOWN_TOPIC_OR_PARTITION',
   'UNKNOWN_TOPIC_ID',
@@ -30,68 +32,74 @@ export const retriable: ReadonlySet<KafkaErrorName> = new Set([
 ])
 
 /**
- * A client has paused when nothing new arrives for so long. A streaming client may only be off the CPU for less; clients retry after
- * 100 ms by default. The connection is checked at least twice, with a read of the sockets in between.
+ * A client counts as paused when nothing new arrives for this long. A streaming client can be descheduled for shorter
+ * periods, and clients retry after 100 ms by default. The connection is checked at least twice, with a socket read in
+ * between.
  */
 const pauseMs = 40
 const checkMs = 5
-/** The longest that a response waits for a pause. */
+/** Maximum time that a response is held while waiting for a pause. */
 const holdMsMax = 100
-/** The longest that a fence outlasts the response, for a client that neither pauses nor sends a retry that can be recognised. */
+/**
+ * Maximum time that a fence lasts after the response, for a client that neither pauses nor sends a recognizable retry.
+ */
 const reportedMsMax = 2000
-/** How long the retry of an idempotent producer is waited for. */
+/** How long a fence waits for an idempotent producer's retry. */
 const sequenceMsMax = 30_000
-/** Of each kind, for one connection. Beyond it a refusal leaves no fence. */
+/** Maximum number of fences of each kind per connection. Beyond it, order is no longer protected for every refusal. */
 const fencesMax = 50_000
 
-/** A producer that sends the batch behind a gap so often in a row has given up the missing one. */
+/** If a producer sends the batch after a sequence gap this many times in a row, it has abandoned the missing batch. */
 const gapRefusalsMax = 3
 const gapForGood: Refused = {
   error: 'UNKNOWN_PRODUCER_ID',
   message: 'An earlier batch of this producer never arrived; continue with a new epoch.',
 }
 
-/** Covers the batches whose numbers are above `first` and up to `last`. */
+/** A fence fails the batches whose numbers are greater than `first` and at most `last`. */
 interface Fence {
   refusal: Refused
   first: number
-  /** Infinite while the fence stands. */
+  /** Infinity while the fence is in place. */
   last: number
 }
 
 interface PlainFence extends Fence {
   /** The number of the newest batch that was refused. */
   newest: number
-  /** Of the first refused record: a retry begins with that record again. Null when later batches have the same. */
+  /**
+   * Timestamp of the first refused record, which identifies a retry. Null if later batches have the same timestamp,
+   * making it ambiguous.
+   */
   timestamp: number | null
-  /** When the client was sent the error without having paused. */
+  /** When the error was sent although the client had not paused; otherwise null. */
   reportedMs: number | null
 }
 
 interface SequenceFence extends Fence {
-  /** The highest that was refused: a batch that is not above it is a retry. */
+  /** The highest base sequence that was refused. A batch at or below it is a retry. */
   sequence: number
   untilMs: number
 }
 
-/** What the server knows of the requests that wait on a connection. */
+/** The state of a connection's queue of unread requests. */
 export interface QueuedInput {
   /**
-   * `idle`: all that has arrived has been begun. `blocked`: nothing more is begun until responses have gone out. Left out where requests
-   * do not queue before the broker.
+   * `idle`: every received request has been started. `blocked`: no more requests are started until responses have been
+   * sent. Undefined if requests do not queue before reaching the broker.
    */
   readonly input?: 'idle' | 'busy' | 'blocked' | undefined
 }
 
-/** The place of a batch among those of its connection. */
+/** A batch's position in the order of its connection. */
 export class BatchPlace implements BatchOrder {
   readonly order: ProduceOrder
   readonly request: number
   readonly number: number
-  /** Its name or its id, as the client gave it. */
+  /** The topic's name or id, as the client gave it. */
   readonly topic: string
   readonly index: number
-  /** Null until the batch has arrived at a partition or at a refusal. */
+  /** Null until the batch is passed to `arrive`. */
   header: BatchHeader | null = null
 
   constructor(order: ProduceOrder, request: number, number: number, topic: string, index: number) {
@@ -102,29 +110,34 @@ export class BatchPlace implements BatchOrder {
     this.index = index
   }
 
-  /** What the batch is refused with because an earlier one was; null if it may be appended. */
+  /** The error that this batch inherits from an earlier refused batch, or null if it may be appended. */
   get refusal(): Refused | null {
     return this.order.refusalOf(this)
   }
 
-  /** To be called at the moment of a refusal, before a later batch can be appended. */
+  /** Records that this batch was refused. Call it immediately, before a later batch can be appended. */
   refused(refusal: Refused): void {
     this.order.noteRefusal(this, refusal)
   }
 }
 
-/** The produce requests of one connection. Requests and batches are numbered by one counter, in the order of their arrival. */
+/**
+ * Tracks the order of one connection's produce requests. One counter numbers both requests and batches, in order of
+ * arrival.
+ */
 export class ProduceOrder {
   readonly id: number
   readonly #connection: QueuedInput
   readonly #clock: Clock
   readonly #pace = new ProducerPace()
   #count = 0
-  /** The oldest first. */
+  /** Numbers of the requests without a response, oldest first. */
   readonly #unanswered = new Set<number>()
   readonly #plain = new Map<string, PlainFence>()
   readonly #sequenced = new NewestMap<string, SequenceFence>(fencesMax)
-  /** The latest batch of a producer and partition, if it was refused for a gap. */
+  /**
+   * By producer and partition, the latest batch's sequence and how often in a row it was refused for a sequence gap.
+   */
   readonly #gaps = new NewestMap<string, { readonly sequence: number; readonly count: number }>(fencesMax)
   #refusals = 0
   #isWatching = false
@@ -139,7 +152,7 @@ export class ProduceOrder {
     return this.#pace.mayWait
   }
 
-  /** Responses have gone out for all requests before it. */
+  /** The number of the oldest request without a response. */
   get #oldest(): number {
     return this.#unanswered.values().next().value ?? Number.POSITIVE_INFINITY
   }
@@ -155,13 +168,17 @@ export class ProduceOrder {
     return new BatchPlace(this, request, ++this.#count, topic, index)
   }
 
-  /** Returns the refusal that a new batch shares with an earlier one. `partition`: null where this node does not lead it. */
+  /**
+   * Registers a new batch. Returns the error that it inherits from an earlier refused batch, or null. `partition` is
+   * null if this node does not lead it.
+   */
   arrive(place: BatchPlace, header: BatchHeader, partition: PartitionStore | null): Refused | null {
     place.header = header
     if (isSequenced(header)) return this.#sequenced.size === 0 ? null : this.#arriveSequenced(place, header, partition)
     const fence = this.#plain.size === 0 ? undefined : this.#plain.get(keyOf(place))
     if (fence === undefined || !stands(fence)) return null
-    // A retry that left before the client had all errors may have newer records in it or behind it.
+    // Accept the retry only after the client has received all errors. An earlier retry may contain newer records, or be
+    // followed by them.
     if (header.baseTimestamp !== fence.timestamp || fence.newest > this.#oldest) return fence.refusal
     fence.last = place.number - 1
     return null
@@ -178,7 +195,8 @@ export class ProduceOrder {
       fence.last = place.number - 1
       return null
     }
-    // Another leader may have taken the retry. A partition that knows the producer finds a gap itself, and `outcomeOf` renames the error.
+    // Another leader may have accepted the retry. If the partition knows the producer, it detects a gap itself, and
+    // `outcomeOf` translates that error.
     const isKnown = partition?.producers().some(({ producerId }) => producerId === header.producerId) ?? false
     return isKnown ? null : fence.refusal
   }
@@ -204,7 +222,7 @@ export class ProduceOrder {
       if (isLaterSequence(baseSequence, before.sequence)) before.sequence = baseSequence
       return
     }
-    // Batches behind an earlier refusal may still be under way.
+    // Keep the start of the previous fence, because batches after an earlier refusal may still be in flight.
     const first = before?.first ?? place.number
     const untilMs = this.#clock.monotonicMs() + sequenceMsMax
     this.#sequenced.set(key, { refusal, first, last: Number.POSITIVE_INFINITY, sequence: baseSequence, untilMs })
@@ -229,8 +247,9 @@ export class ProduceOrder {
   }
 
   /**
-   * What the client is told. A gap behind a refused batch is reported as that batch's error: after OUT_OF_ORDER_SEQUENCE_NUMBER
-   * librdkafka raises its epoch, and then stores a second time what was written but not acknowledged.
+   * Returns the outcome to report to the client. A sequence gap after a refused batch is reported with that batch's
+   * error. On OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would bump its epoch and then duplicate the batches that were
+   * written but not acknowledged.
    */
   outcomeOf(place: BatchPlace, outcome: AppendOutcome): AppendOutcome {
     const fence = this.#sequenced.size === 0 ? undefined : this.#sequenced.get(keyOf(place))
@@ -247,8 +266,9 @@ export class ProduceOrder {
   }
 
   /**
-   * Java's producer overlooks the gap that a batch leaves when it expires during its first request. It then repeats the next batch until
-   * that expires too, for up to two minutes. After UNKNOWN_PRODUCER_ID it numbers its batches anew, which is safe: none is in the log.
+   * Detects a sequence gap that the producer will never fill. The Java producer overlooks the gap left by a batch that
+   * expires during its first request. It then retries the next batch until that expires too, for up to two minutes.
+   * UNKNOWN_PRODUCER_ID makes it renumber its batches, which is safe because none of them is in the log.
    */
   #isGapForGood(place: BatchPlace, refusal: Refused): boolean {
     const { header } = place
@@ -262,7 +282,10 @@ export class ProduceOrder {
     return count >= gapRefusalsMax
   }
 
-  /** A request has its outcomes. Returns a promise if its response must wait. Only the oldest waits: responses go out in order. */
+  /**
+   * Call this when a request has all its outcomes. Returns a promise if its response must be held. Only the oldest
+   * request is held, because responses are sent in order.
+   */
   end(request: number): Promise<void> | null {
     if (this.#plain.size > 0 && this.#connection.input !== undefined && this.#releasesRefusal(request)) {
       return this.#hold(request)
@@ -271,7 +294,7 @@ export class ProduceOrder {
     return null
   }
 
-  /** Whether an error of a standing fence goes out with this response, or with those that wait behind it. */
+  /** Whether this response, or the finished ones queued behind it, would send the error of an active fence. */
   #releasesRefusal(request: number): boolean {
     const [oldest, next = Number.POSITIVE_INFINITY] = this.#unanswered
     if (oldest !== request) return false
@@ -289,7 +312,7 @@ export class ProduceOrder {
     this.#release(request, hasPaused)
   }
 
-  /** Whether for a short time nothing is refused and nothing is left to read. */
+  /** Waits `pauseMs`, and returns whether no batch was refused and no input was pending during that time. */
   async #pauses(): Promise<boolean> {
     const refusals = this.#refusals
     const untilMs = this.#clock.monotonicMs() + pauseMs
@@ -300,7 +323,7 @@ export class ProduceOrder {
     return true
   }
 
-  /** The response goes out, and with it those behind it that are ready. */
+  /** Records that the response is being sent, together with any finished responses queued behind it. */
   #release(request: number, hasPaused: boolean): void {
     this.#unanswered.delete(request)
     this.#pace.noteResponse(this.#clock.monotonicMs())
@@ -316,7 +339,7 @@ export class ProduceOrder {
     if (!this.#isWatching) void this.#watch()
   }
 
-  /** Lifts the fences whose errors went out before the client had paused. */
+  /** Lifts the fences whose errors were sent before the client paused, once it pauses or `reportedMsMax` has passed. */
   async #watch(): Promise<void> {
     this.#isWatching = true
     const reported = () => [...this.#plain.values()].filter(fence => stands(fence) && fence.reportedMs !== null)
@@ -331,7 +354,7 @@ export class ProduceOrder {
   }
 }
 
-/** The order of each connection that has produced to a broker. */
+/** Holds the `ProduceOrder` of each connection that has produced to this broker. */
 export class ProduceOrders {
   readonly #clock: Clock
   readonly #orders = new WeakMap<QueuedInput, ProduceOrder>()

@@ -1,21 +1,22 @@
 /**
- * Whether the batches of a connection may wait for a shared commit (`log/commit-pace.ts`). Those of a producer that sends each request as soon as
- * it has the previous response may not: every millisecond of waiting would lower its rate.
+ * Decides whether a connection's batches may wait for a group commit (`log/commit-pace.ts`). They may not if the
+ * producer sends each request only after the previous response, because every millisecond of waiting would lower its
+ * throughput.
  */
 
-/** A request that follows a response so closely was probably waiting for it. */
+/** A request that arrives this soon after a response was probably waiting for that response. */
 const promptMs = 10
-/** For so long after two of its requests overlapped, a producer counts as one that does not wait for responses. */
+/** For this long after two of its requests overlapped, a producer counts as pipelining. */
 const overlapMs = 1000
 
 export class ProducerPace {
-  /** As of the newest request. */
+  /** Whether the newest request's batches may wait. */
   mayWait = false
   /** Null before the first response. */
   #respondedMs: number | null = null
   #overlappedMs = Number.NEGATIVE_INFINITY
 
-  /** `overlaps`: an earlier request has no response yet. */
+  /** `overlaps` is true if an earlier request has no response yet. */
   noteRequest(nowMs: number, overlaps: boolean): void {
     if (overlaps) this.#overlappedMs = nowMs
     const isUnhurried = this.#respondedMs !== null && nowMs - this.#respondedMs >= promptMs

@@ -1,7 +1,9 @@
 /**
- * A cache of when the next record at an offset was written. Lag is asked for at every scrape, and a lookup may read from the disk.
+ * Caches the timestamp of the first record at or after an offset. Every metrics scrape computes lag, and a lookup may
+ * read from disk.
  *
- * Bounds: `rememberedMax` entries, the oldest are dropped first; and as many lookups as the caller has left.
+ * Bounds: at most `rememberedMax` entries, with the oldest evicted first. Lookups are limited by the caller's `LookUps`
+ * budget.
  */
 import type { Offset } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
@@ -10,25 +12,28 @@ import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 
 const rememberedMax = 20_000
 
-/** How many times may still be looked up; shared by everything that one question leads to. */
+/** The remaining budget of timestamp lookups, shared by all work done for one request. */
 export interface LookUps {
   left: number
 }
 
-/** A partition as its leader reports it. */
+/** A partition's end offset and size, as its leader reports them. */
 export type Extent = Pick<PartitionStore, 'highWatermark' | 'storedBytes'>
 
 interface Entry {
   readonly time: number
   readonly end: Offset
-  /** When the entry was last used. */
+  /** The partition's size when the entry was last used. */
   storedBytes: number
 }
 
 export class RecordTimes {
   readonly #entries = new NewestMap<string, Entry>(rememberedMax)
 
-  /** Ms since 1970, or `noNextRecord`; null if it is not known, or no lookups are left. */
+  /**
+   * Returns the timestamp in ms since 1970, or `noNextRecord`. Returns null if it is unknown or the lookup budget is
+   * used up.
+   */
   async of(partition: PartitionStore, offset: Offset, extent: Extent, lookUps: LookUps): Promise<number | null> {
     const key = keyOf(partition, offset)
     const { highWatermark, storedBytes } = extent
@@ -51,13 +56,16 @@ export class RecordTimes {
     return this.#entries.get(keyOf(partition, offset)) !== undefined
   }
 
-  /** Also for what another node looked up. */
+  /** Caches a timestamp, which may also come from another node's lookup. */
   remember(partition: PartitionStore, offset: Offset, { highWatermark, storedBytes }: Extent, time: number): void {
     this.#entries.set(keyOf(partition, offset), { time, end: highWatermark, storedBytes })
   }
 }
 
-/** A partition that grew may have a next record now. One that shrank may have lost it, as by compaction. */
+/**
+ * Whether a cached entry is still valid. A partition that grew may now have a next record. One that shrank may have
+ * lost the record, for example to compaction.
+ */
 function isCurrent({ time, end, storedBytes }: Entry, now: Extent): boolean {
   return time === noNextRecord ? now.highWatermark <= end : now.storedBytes >= storedBytes
 }

@@ -1,32 +1,36 @@
 /**
- * Consumers without sessions (librdkafka, kafkajs) name all their partitions in every fetch, nearly all as in the one before. The broker
- * remembers the last fetch of a connection, so that it can skip idle partitions as it does in a session. Clients cannot tell.
+ * Consumers without fetch sessions (librdkafka, kafkajs) list all their partitions in every fetch, nearly all
+ * unchanged. The broker remembers each connection's last fetch, so that it can skip idle partitions as it does in a
+ * session. This is invisible to clients.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import { askedPartition, type FetchPartition, IdlePartitions } from './idle-partitions.ts'
 
-/** Fewer are looked at sooner than they are remembered. */
+/** With fewer partitions, checking them all is cheaper than remembering them. */
 const partitionsMin = 8
-/** Of all connections together, some 600 bytes each. Beyond it a fetch looks at all its partitions. */
+/**
+ * Limit on the remembered partitions of all connections, at about 600 bytes each. Beyond it a fetch checks all its
+ * partitions.
+ */
 const partitionsMaxDefault = 100_000
-/** No topic has a longer name. */
+/** Maximum length of a topic name. */
 const nameLengthMax = 249
 
 export interface RepeatedFetch {
-  /** In the order of the request: each has its place for its rank. */
+  /** In request order. Each partition's `rank` is its index in this list. */
   readonly partitions: readonly FetchPartition[]
   readonly idle: IdlePartitions
 }
 
 /** The same object for all requests of a connection. */
 interface Connection {
-  /** Aborts when it closes. */
+  /** Aborts when the connection closes. */
   readonly signal: AbortSignal
 }
 
 interface Remembered {
-  /** By name or id. */
+  /** The remembered partitions, by topic name or id and then by index. */
   readonly topics: Map<string, Map<number, FetchPartition>>
   readonly idle: IdlePartitions
   partitions: readonly FetchPartition[]
@@ -42,12 +46,12 @@ export class RepeatedFetches {
     this.#partitionsMax = partitionsMax
   }
 
-  /** Partitions that are remembered now. */
+  /** Number of partitions currently remembered. */
   get size(): number {
     return this.#partitions
   }
 
-  /** Puts the request in the place of the connection's last one. Null if it is not remembered. */
+  /** Replaces the connection's remembered fetch with this request. Returns null if the request is not remembered. */
   follow(connection: Connection, { topics }: FetchRequest, byTopicId: boolean): RepeatedFetch | null {
     let count = 0
     for (const { partitions } of topics) count += partitions.length
@@ -83,7 +87,10 @@ export class RepeatedFetches {
   }
 }
 
-/** Null for a request that is not worth it: it names a partition twice, or a topic that cannot exist. */
+/**
+ * Applies a request to the remembered state, and returns its partitions. Returns null if it lists a partition twice or
+ * a topic that cannot exist; such a request is not worth remembering.
+ */
 function update(last: Remembered, topics: FetchRequest['topics']): FetchPartition[] | null {
   const { idle, byTopicId } = last
   const keyOf = (topic: string, topicId: TopicId) => (byTopicId ? topicId : topic)

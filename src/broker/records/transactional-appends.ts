@@ -1,7 +1,8 @@
 /**
- * The way of a transactional batch to its partition. Where the producer's transaction is open there, it goes straight on. Else its
- * coordinator is asked first whether the partition belongs to the transaction (KIP-890), and what the producer sends meanwhile waits
- * behind: batches keep their order. What waits is part of requests under way, which have a budget; the question has a time.
+ * Appends transactional batches. If the producer's transaction is already open in the partition, the batch is appended
+ * directly. Otherwise the coordinator first verifies that the partition belongs to the transaction (KIP-890). The
+ * producer's later batches queue behind it, which preserves their order. The queue is bounded by the memory budget of
+ * in-flight requests, and the verification has a timeout.
  */
 
 import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
@@ -26,7 +27,7 @@ export interface TransactionalBatch {
   readonly partition: PartitionStore
   readonly batch: Batch
   readonly acks: Acks
-  /** Of Produce 12+: the partition is added to the transaction. */
+  /** True for Produce 12+, where the verification also adds the partition to the transaction. */
   readonly adds: boolean
 }
 
@@ -34,16 +35,21 @@ interface Waiting extends TransactionalBatch {
   readonly resolve: (outcome: AppendOutcome | Promise<AppendOutcome>) => void
 }
 
-/** By producer id: what waits for the answer about its first. */
+/** By producer id, the batches that wait for the verification of the first one. */
 type Queues = Map<number, Waiting[]>
 
-/** The leader or the coordinator is moving, or the producer's previous transaction is still ending. */
+/**
+ * Transient errors: the leader or the coordinator is moving, or the producer's previous transaction is still ending.
+ */
 const passing: ReadonlySet<KafkaErrorName> = new Set(['NOT_ENOUGH_REPLICAS', 'CONCURRENT_TRANSACTIONS'])
 
 export class TransactionalAppends {
   readonly #parts: TransactionalAppendsParts
   readonly #queues = new WeakMap<PartitionStore, Queues>()
-  /** Refused for the moment: what their producers had sent behind them must not take their place. */
+  /**
+   * Batches that were refused and may be retried. Later batches of the same producer must not be appended in their
+   * place.
+   */
   readonly #missed = new WeakMap<PartitionStore, MissedBatches>()
 
   constructor(parts: TransactionalAppendsParts) {
@@ -63,7 +69,7 @@ export class TransactionalAppends {
     }).finally(this.#parts.onBegin)
   }
 
-  /** Not any more when its marker is on its way. */
+  /** Whether the producer's transaction is open in the partition. False once its marker is being written. */
   #isOpen({ partition, batch }: TransactionalBatch): boolean {
     const { producerId, producerEpoch } = batch.header
     if (partition.openTransaction(producerId)?.producerEpoch !== producerEpoch) return false
@@ -88,7 +94,7 @@ export class TransactionalAppends {
       batch.header,
       () => verifier.verify(question).catch((): KafkaErrorName => 'UNKNOWN_SERVER_ERROR'),
       answer => {
-        // Another leader may have written the marker meanwhile.
+        // If the leader epoch changed during the verification, another leader may have written the marker.
         const isOutdated = partition.leaderEpoch !== leaderEpoch || this.#isLeftOpen(queue[0] as Waiting)
         this.#goOn(queue, answer === 'NONE' && isOutdated ? 'NOT_ENOUGH_REPLICAS' : answer)
       },
@@ -99,7 +105,7 @@ export class TransactionalAppends {
     const { partition, batch } = queue[0] as Waiting
     const { producerId, producerEpoch } = batch.header
     this.#queues.get(partition)?.delete(producerId)
-    // A producer that began anew meanwhile is asked for by itself.
+    // Batches with a different producer epoch need their own verification.
     const same = queue.findIndex(one => one.batch.header.producerEpoch !== producerEpoch)
     const rest = same < 0 ? [] : queue.splice(same)
     for (const waiting of queue) waiting.resolve(this.#outcome(waiting, error))
@@ -107,8 +113,9 @@ export class TransactionalAppends {
   }
 
   /**
-   * Of a transaction that came out of an object store without its end: that is still to be written (`coordinator/transactions/dangling-transactions.ts`). What joined
-   * it would share its outcome with records of before, which may have been aborted.
+   * Whether the producer's open transaction was restored from the object store without its marker, which is still to be
+   * written (`coordinator/transactions/dangling-transactions.ts`). A batch that joined it would share its outcome with
+   * the restored records, which may have been aborted.
    */
   #isLeftOpen({ topic, partition, batch }: TransactionalBatch): boolean {
     const { storage } = this.#parts

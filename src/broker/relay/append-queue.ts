@@ -1,11 +1,11 @@
 /**
- * The batches of one client connection for one partition, on their way to whichever node leads it. That may be this one.
+ * Queues one client connection's batches for one partition, and sends them to its leader, which may be this node.
  *
  *     add ──► round at the leader ──refusal, or another leader──► wait for the round's outcomes ──► next round
  *
- * A round has one target, which appends nothing behind the round's first retriable refusal. Only one round has batches under way, so no
- * batch overtakes another. A batch goes into the next round only if it is certainly not in the log. After any other retriable outcome the client
- * retries, so the batches behind it get the same error.
+ * A round goes to one leader, which appends nothing after the round's first retriable refusal. Only one round has
+ * batches in flight, so no batch overtakes another. A batch moves to the next round only if it is certainly not in the
+ * log. After any other retriable outcome the client itself retries, so the batches behind that one get the same error.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -15,41 +15,44 @@ import { behindRefused, type OrderedPlace, timedOutAppend } from '../records/app
 import { type BatchPlace, retriable } from '../records/produce-order.ts'
 
 export interface QueuedBatch {
-  /** Among the batches of its connection. Null with acks=0. */
+  /** The batch's position in its connection's order. Null with acks=0. */
   readonly place: BatchPlace | null
-  /** When its request is answered at the latest, by the monotonic clock. */
+  /** Deadline for the response to its request, in monotonic time. */
   readonly untilMs: number
-  /** Appends it at the leader of its round. */
+  /** Appends the batch at the round's leader. */
   attempt(place: RoundPlace): AppendOutcome | Promise<AppendOutcome>
-  /** Undoes what a refused attempt did to its bytes. */
+  /** Reverts the changes that a refused attempt made to the batch's bytes. */
   restore(): void
 }
 
 export interface QueueParts {
   readonly clock: Clock
-  /** Unique among the nodes' processes. */
+  /** Returns a round id that is unique across the processes of all nodes. */
   readonly nextRoundId: () => number
-  /** False when clients had better try another node. */
+  /** False if clients should try another node instead of waiting here. */
   readonly mayWait: () => boolean
 }
 
-/** Refused batches wait this long for a leader that takes them. A failover takes a few seconds. */
+/** How long refused batches keep waiting for a leader that accepts them. A failover takes a few seconds. */
 const refusedMsMax = 10_000
-/** Between two rounds at the same leader. Usually that node is about to learn that it leads. */
+/** Backoff between two rounds to the same leader. Usually that node is just about to learn that it leads. */
 const backoffMsMin = 5
 const backoffMsMax = 200
-/** A batch is not sent this close to the end of its request: the client should get a refusal, not an unknown outcome. */
+/**
+ * A batch is not sent this close to its request's deadline, so that the client gets a definite refusal and not an
+ * unknown outcome.
+ */
 const marginMs = 250
 
 export class Round {
   readonly id: number
   readonly leader: NodeId
-  /** The number of its newest batch. They count from 1. */
+  /** The number of the round's newest batch. Numbers start at 1. */
   last = 0
   /** The batches up to this number have their outcomes. */
   settled = 0
   underWay = 0
-  /** The lowest number that was refused. The round takes no more batches then. */
+  /** The lowest batch number that was refused, or Infinity. After a refusal the round accepts no more batches. */
   refusedAt = Number.POSITIVE_INFINITY
 
   constructor(id: number, leader: NodeId) {
@@ -58,7 +61,7 @@ export class Round {
   }
 }
 
-/** The place of a batch in its round. */
+/** A batch's position in its round. */
 export class RoundPlace implements OrderedPlace {
   readonly round: Round
   readonly number: number
@@ -83,16 +86,19 @@ export class RoundPlace implements OrderedPlace {
 
 const refusalOf = (place: OrderedPlace) => place.refusal
 
-/** A gap in the sequence numbers may be that of an earlier batch, which is sent again. */
+/**
+ * Whether an error ends the round. A sequence gap counts, because it may be caused by an earlier batch that will be
+ * resent.
+ */
 const affectsOrder = (error: Refused['error']) => retriable.has(error) || error === 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
 interface Entry {
-  /** In the order of arrival. */
+  /** Sequence number, in order of arrival. */
   readonly number: number
   readonly batch: QueuedBatch
   readonly resolve: (outcome: AppendOutcome) => void
   readonly reject: (error: unknown) => void
-  /** Of its latest attempt. */
+  /** The refusal of its latest attempt, or null. */
   refusal: Refused | null
 }
 
@@ -100,10 +106,12 @@ export class AppendQueue {
   readonly #partition: PartitionStore
   readonly #parts: QueueParts
   #round: Round | null = null
-  /** Each is part of a request in flight, so the request budget bounds them. */
+  /**
+   * Batches that wait for the next round. Each belongs to a request in flight, so the request budget bounds this list.
+   */
   #waiting: Entry[] = []
   #count = 0
-  /** Since when every batch has been refused with a retriable error. */
+  /** Start of the current streak of retriable refusals, or null. */
   #refusedSinceMs: number | null = null
   #backoffMs = backoffMsMin
   #stopWaiting: (() => void) | null = null
@@ -122,7 +130,10 @@ export class AppendQueue {
     })
   }
 
-  /** Null while the previous round has batches under way. */
+  /**
+   * Returns the current round if it is still usable, or starts a new one. Returns null while the previous round has
+   * batches in flight.
+   */
   #openRound(): Round | null {
     const { leader } = this.#partition
     const round = this.#round
@@ -175,12 +186,13 @@ export class AppendQueue {
     if (this.#stopWaiting === null) this.#watch()
   }
 
-  /** Until the backoff is over, or the partition has another leader. */
+  /** Calls `#wake` when the backoff is over or the partition's leader changes. */
   #watch(): void {
     const { leader } = this.#partition
     const timer: Timer = this.#parts.clock.setTimer(this.#backoffMs, () => this.#wake())
     const unsubscribe = this.#partition.onChange(() => {
-      // The callback may be inside a step of the chain's core, which takes no batch then.
+      // Defer to a microtask: this callback may run inside a step of the chain's core, which cannot accept a batch
+      // then.
       if (this.#partition.leader !== leader) void Promise.resolve().then(() => this.#wake())
     })
     this.#backoffMs = nextBackoffMs(this.#backoffMs, backoffMsMax)
@@ -197,14 +209,15 @@ export class AppendQueue {
       this.#refuseFinal()
       this.#resend()
     } else if (this.#waiting.some(entry => this.#isLate(entry))) {
-      // The round may never end. The client is told of what waits, and of whatever else the round refuses.
+      // The round may never finish, so abandon it. The waiting batches fail now, and its later refusals go straight to
+      // the client.
       this.#round = null
       this.#resetPatience()
       for (const entry of this.#takeWaiting()) refuse(entry, entry.refusal ?? timedOutAppend)
     } else if (this.#waiting.length > 0) this.#watch()
   }
 
-  /** With all outcomes of the round known: tells the client of the batches that will not be sent again. */
+  /** Fails the waiting batches that will not be resent. All outcomes of the round must be known. */
   #refuseFinal(): void {
     const refusedMs = this.#parts.clock.monotonicMs() - (this.#refusedSinceMs ?? Number.POSITIVE_INFINITY)
     const mayResend = refusedMs < refusedMsMax && this.#parts.mayWait()
@@ -247,10 +260,10 @@ export class AppendQueue {
   }
 }
 
-/** Of a batch that is not written. It must be retriable, so that the batches behind it share it. */
+/** The error for a batch that is given up unwritten. It must be retriable, so that the batches behind it inherit it. */
 const lastRefusal = ({ refusal }: Entry): Refused => (refusal?.mayResend === true ? refusal : timedOutAppend)
 
-/** From now on the connection refuses the batches behind this one, until the client has seen the error. */
+/** Fails a batch. The connection then refuses the batches behind it until the client has seen the error. */
 function refuse({ batch, resolve }: Entry, { mayResend: _, ...refusal }: Refused): void {
   batch.place?.refused(refusal)
   resolve(refusal)

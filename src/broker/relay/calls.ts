@@ -1,6 +1,7 @@
 /**
- * A relay's calls to other nodes, and the serving of theirs. A call and its response each travel as a frame of a delivery (`outbox.ts`).
- * A call is carried out once at most; a caller that gets no response does not know whether it was.
+ * Sends a relay's calls to other nodes, and serves their calls. Each call and each response travels as one frame of a
+ * delivery (`outbox.ts`). A call is executed at most once; without a response, the caller cannot know whether it was
+ * executed.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -17,18 +18,21 @@ import { type ConnectionContext, peerConnection } from '../request/context.ts'
 import { type Delivery, frameKinds, isCall } from './messages.ts'
 import { Outbox, type OutboxParts } from './outbox.ts'
 
-/** Carries out a request. What must keep its order happens before it returns. Null: it failed. */
+/** Executes a request. Order-sensitive work must happen synchronously. Resolves to null on failure. */
 export type Serve = (
   frame: Rope,
   connection: ConnectionContext,
 ) => Promise<(Rope & { readonly release?: () => void }) | null>
 
-/** The outcome of a call that was certainly not carried out. */
+/** The outcome of a call that was certainly not executed. */
 export const unsent = 'unsent'
 
 export interface RelayCallsParts extends OutboxParts {
   readonly storage: Pick<Storage, 'nodes' | 'onChange'>
-  /** A response to an earlier process of this node must match no call. */
+  /**
+   * Returns a call id. Ids must differ from those of this node's earlier processes, so that a stale response matches no
+   * call.
+   */
   readonly nextId: () => number
   readonly serve: Serve
 }
@@ -36,7 +40,7 @@ export interface RelayCallsParts extends OutboxParts {
 interface CallOptions {
   readonly timeoutMs: number
   readonly kind: 'call' | 'ordered' | 'direct'
-  /** A node that stops waits for its response, because the client would take the lack of it badly. */
+  /** If true, a stopping node waits for the response, because clients handle its loss badly. */
   readonly delaysStop?: boolean
 }
 
@@ -45,18 +49,18 @@ interface Waiting {
   readonly incarnation: number | undefined
   readonly resolve: (response: Rope | typeof unsent | null) => void
   readonly timer: Timer
-  /** Null unless it delays a stop. */
+  /** The call's promise if it delays a stop, otherwise null. */
   readonly awaited: Promise<unknown> | null
 }
 
 const waitingMax = 100_000
 const servedBytesMax = 256 << 20
-/** What a call costs besides its bytes. */
+/** Estimated memory overhead of a call, in addition to its bytes. */
 const callBytes = 2048
 const getTriesMax = 3
 const getMsMax = 1500
 const retryMs = 50
-/** Smaller responses carry no records worth mentioning, and do not wait for an object. */
+/** Smaller responses carry hardly any records, so they are sent at once instead of being collected into an object. */
 const bulkBytesMin = 256
 /** A node that could not be reached counts as unreachable for this long after the latest attempt. */
 const failureMemoryMs = 1000
@@ -65,10 +69,10 @@ export class RelayCalls {
   readonly #parts: RelayCallsParts
   readonly #outbox: Outbox
   readonly #waiting = new Map<number, Waiting>()
-  /** By sender: resolves when its ordered calls so far have begun. */
+  /** By sender, a promise that resolves when all its ordered calls so far have started. */
   readonly #begun = new Map<NodeId, Promise<void>>()
   readonly #unsubscribe: () => void
-  /** By node that is up: the first and the latest of the calls that could not be sent since one could. */
+  /** By live node, the times of the first and the latest failed send since the last successful one. */
   readonly #failures = new Map<NodeId, { readonly firstMs: number; lastMs: number }>()
   #servedBytes = 0
   #isClosed = false
@@ -79,7 +83,7 @@ export class RelayCalls {
     this.#unsubscribe = parts.storage.onChange(() => this.#forgetEndedNodes())
   }
 
-  /** For how long calls to some node that is up have not been sent. */
+  /** The longest time for which sends to any live node have been failing. */
   get unreachableMs(): number {
     const sinceMs = this.#parts.clock.monotonicMs() - failureMemoryMs
     let longestMs = 0
@@ -88,7 +92,10 @@ export class RelayCalls {
     return longestMs
   }
 
-  /** Null without a response. Ordered calls to one node, and direct ones, begin there in the order in which they are made; some may be missing. */
+  /**
+   * Sends a call. Returns null if there is no response, or `unsent` if it was certainly not executed. Ordered calls to
+   * a node start there in the order in which they were made, and so do direct calls, but some may be lost.
+   */
   async call<A extends Api>(
     to: NodeId,
     api: A,
@@ -151,7 +158,10 @@ export class RelayCalls {
     for (const id of [...this.#waiting.keys()]) this.#settle(id, null)
   }
 
-  /** Null if the store does not return the right bytes soon. */
+  /**
+   * Reads a delivery's bytes from the object store. Returns null if the store does not return the right bytes after a
+   * few tries.
+   */
   async #load({ object, position, crc32c, frames }: Delivery): Promise<Rope | null> {
     const { clock, objects } = this.#parts
     if (objects === null) return null
@@ -177,7 +187,7 @@ export class RelayCalls {
     }
   }
 
-  /** Without `frame` the call is refused. */
+  /** Executes a call and sends its response. If `frame` is null, the call is refused. */
   async #serve(from: NodeId, id: number, callKind: number, frame: Rope | null): Promise<void> {
     const isDirect = callKind === frameKinds.direct
     const isRefused = frame === null || this.#isClosed
@@ -196,7 +206,7 @@ export class RelayCalls {
     waiting?.resolve(response)
   }
 
-  /** A node that is down, or has restarted, will not respond. */
+  /** Fails the calls to nodes that are down or have restarted, because they will not respond. */
   #forgetEndedNodes(): void {
     if (this.#waiting.size + this.#failures.size === 0) return
     const running = new Map(

@@ -1,6 +1,6 @@
 /**
- * Clients' requests that another node serves, usually a coordinator. The envelope has the client's identity, so that node runs
- * the normal handler, with ACLs. Only the first node charges quotas.
+ * Forwards a client's request in an envelope to the node that serves it, usually a coordinator. The envelope carries
+ * the client's identity, so that node runs the normal handler with ACL checks. Only the first node charges quotas.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
@@ -20,7 +20,7 @@ import type { Enveloped } from './routes.ts'
 type Request = Parameters<Handler['handle']>[0]
 type Response = { readonly errorCode?: number } & Record<string, unknown>
 
-/** A connection that is forgotten loses only its cache of ACL results. */
+/** Maximum number of cached client connections. An evicted one loses only its cached ACL decisions. */
 const connectionsMax = 10_000
 const followMsMax = 3000
 const retryMs = 20
@@ -28,11 +28,11 @@ const retryMs = 20
 export interface EnvelopeParts {
   readonly calls: () => RelayCalls
   readonly nextId: () => number
-  /** False when clients had better try another node. */
+  /** False if clients should try another node instead of waiting here. */
   readonly mayWait: () => boolean
 }
 
-/** The side of the node that the client talks to. */
+/** Sends envelopes. Runs on the node that the client is connected to. */
 export class Envelopes {
   readonly #parts: EnvelopeParts
   readonly #ids = new WeakMap<ConnectionContext, number>()
@@ -41,7 +41,10 @@ export class Envelopes {
     this.#parts = parts
   }
 
-  /** All parts are on their way before the first wait, so a connection's requests begin in order at each node. */
+  /**
+   * Splits the request by target node and merges the responses. All parts are sent before the first `await`, so a
+   * connection's requests start in order at each node.
+   */
   async handle(plain: Handler, route: Enveloped, request: Request, context: RequestContext): Promise<Answer<Api>> {
     const responding = route.partsOf(request, context).map(async ([nodeId, part]) => {
       const response = await this.#follow(plain, route, nodeId, part, context)
@@ -55,7 +58,10 @@ export class Envelopes {
     return { ...(failed ?? responses[0]), [list]: responses.flatMap(one => one[list]) } as Answer<Api>
   }
 
-  /** Asks again while the coordinator moves, as the client would. Not for long: a late EndTxn could end the producer's next transaction. */
+  /**
+   * Sends the request, and retries while the coordinator moves, as the client would. Retries are brief, because a late
+   * EndTxn could end the producer's next transaction.
+   */
   async #follow(plain: Handler, route: Enveloped, first: NodeId, request: Request, context: RequestContext) {
     const { storage, clock } = context.parts
     const untilMs = clock.monotonicMs() + followMsMax
@@ -72,7 +78,10 @@ export class Envelopes {
     }
   }
 
-  /** Null without a response. The request may have been carried out all the same, as when a coordinator dies. */
+  /**
+   * Returns null if there is no response. The request may still have been executed, for example if the coordinator died
+   * afterwards.
+   */
   async #send(to: NodeId, api: Api, route: Enveloped, body: Request, context: RequestContext): Promise<Answer<Api>> {
     const { connection, principal, clientId, version, deadlineMs, parts } = context
     const id = this.#ids.get(connection) ?? this.#parts.nextId()
@@ -92,7 +101,7 @@ export class Envelopes {
   }
 }
 
-/** The serving node's side. */
+/** Unwraps and executes envelopes. Runs on the node that serves the request. */
 export function envelopeHandler(serve: Serve): Handler {
   const connections = new NewestMap<string, ConnectionContext>(connectionsMax)
   return handler({

@@ -1,4 +1,7 @@
-/** Produce on the node that a client talks to: each batch is appended here or forwarded to the leader, through its `AppendQueue`. */
+/**
+ * Produce on the node that the client is connected to. Each batch goes through its `AppendQueue`, and is appended
+ * locally or forwarded to the leader.
+ */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { AppendOutcome, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
@@ -30,7 +33,7 @@ export interface ForwardingParts extends QueueParts {
 }
 
 export class ForwardedAppends {
-  /** Batches that another node has appended for this node's clients. */
+  /** Number of batches that other nodes have appended for this node's clients. */
   forwardedCount = 0
   readonly #parts: ForwardingParts
   readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, AppendQueue>>()
@@ -40,7 +43,7 @@ export class ForwardedAppends {
   }
 
   append(given: ProducedBatch, header: BatchHeader, place: BatchPlace | null, context: RequestContext) {
-    // With acks=0 a leader would drop a batch that it holds during a move, and report nothing.
+    // Upgrade acks=0 to acks=1. Otherwise a leader could silently drop a batch that it holds during a leader change.
     const batch = given.acks === 0 ? { ...given, acks: 1 as const } : given
     const { partition, records, untilMs } = batch
     return this.#queueOf(context.connection, partition).add({
@@ -72,7 +75,7 @@ export class ForwardedAppends {
     if (storage.topicById(partition.topicId) === undefined) return noPartition('UNKNOWN_TOPIC_OR_PARTITION')
     const isOn = context.parts.configs.settings.forwardsProduce || sharedListenerOf(context) !== null
     if (!isOn || (leader >= 0 && !takesForwarded(storage, leader))) return noPartition('NOT_LEADER_OR_FOLLOWER')
-    // Without a lease this node's metadata may be old.
+    // Without a lease this node's metadata may be stale.
     return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)
   }
 
@@ -104,11 +107,11 @@ export class ForwardedAppends {
   }
 }
 
-/** `sent`: the header as the client sent it. */
+/** Prepares a refused batch for resending. `sent` is the header as the client sent it. */
 function restore(records: Rope, sent: BatchHeader): void {
-  // A refused batch may still be under validation in a worker thread, so its memory must not serve another request.
+  // A worker thread may still be validating the refused batch, so its memory must not be reused for another request.
   holdMemory(records.chunks)
-  // A former leader may have stamped it, and a leader refuses a batch that comes with LogAppendTime.
+  // Undo a LogAppendTime stamp from the former leader, because a leader refuses a batch that arrives with one.
   const header = readBatchHeaderOfRope(records) as BatchHeader
   if ((header.attributes & ~sent.attributes & logAppendTimeBit) !== 0)
     stampCreateTime(records, header, sent.maxTimestamp)

@@ -1,4 +1,4 @@
-/** What relays and the nodes that serve them send each other (docs/formats/relay.md). */
+/** The messages between relays and the nodes that serve them (docs/formats/relay.md). */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
@@ -21,17 +21,20 @@ import {
 } from '../../wire/messages/schema.ts'
 
 export const frameKinds = {
-  /** To another zone. Its response may travel through the object store. */
+  /** A call to another zone. Its response may travel through the object store. */
   call: 0,
-  /** The same, and it may travel so itself. Such calls begin in the order in which they were sent. */
+  /**
+   * Like `call`, but the call itself may also travel through the object store. Ordered calls start in the order in
+   * which they were sent.
+   */
   ordered: 1,
   response: 2,
-  /** Stands for a response that will not come. */
+  /** Sent instead of a response if the call failed. */
   failure: 3,
-  /** A call by wire, in order. From feature level 13 on, as are the next two. */
+  /** An ordered call over the network only. This kind and the next two need feature level 13. */
   direct: 4,
   directResponse: 5,
-  /** A direct call was not carried out. */
+  /** Reports that a direct call was not executed. */
   refusal: 6,
 } as const
 
@@ -39,8 +42,8 @@ export const isCall = (kind: number): boolean =>
   kind === frameKinds.call || kind === frameKinds.ordered || kind === frameKinds.direct
 
 /**
- * Carries calls or responses to another node, and is answered at once. Long polls and appends that wait for the store would otherwise use up
- * the few calls that may be under way between two nodes.
+ * Carries calls or responses to another node, which acknowledges the delivery immediately. Otherwise long polls and
+ * appends that wait for the object store would use up the few requests that may be in flight between two nodes.
  */
 export const deliverApi = peerApi(
   'Deliver',
@@ -49,10 +52,10 @@ export const deliverApi = peerApi(
     ...peerTable('deliver'),
     body: {
       from: int32,
-      /** The sender cannot use the store at present, and asks for the same. */
+      /** True if the sender currently cannot use the object store, and asks the receiver to avoid it too. */
       avoidsStore: bool,
       frames: array(struct({ id: int64, kind: int8, length: int32 })),
-      /** The frames one after the other; null where they are in the object. */
+      /** The concatenated frames, or null if they are in the object. */
       bytes: records,
       object: string,
       position: int64,
@@ -69,11 +72,11 @@ export const relayedAppendApi = peerApi(
     name: 'RelayedAppendRequest',
     ...peerTable('relayedAppend'),
     body: {
-      /** The batches of one client connection that keep their order at this leader. */
+      /** The round id. It groups the batches of one client connection that must keep their order at this leader. */
       stream: int64,
-      /** From 1 on, without gaps. */
+      /** The batch's number in the stream, consecutive from 1. */
       number: int64,
-      /** When the relay accepted this batch, it knew the outcome of all up to this number. */
+      /** When the relay accepted this batch, it knew the outcomes of all batches up to this number. */
       settled: int64,
       zone: string,
       produceVersion: int16,
@@ -83,7 +86,7 @@ export const relayedAppendApi = peerApi(
       topicId: uuid,
       index: int32,
       records,
-      /** For a commit that it shares with later batches. */
+      /** Whether the batch may wait for a group commit with later batches. */
       mayWait: tagged(0, 0, bool, false),
     },
   }),
@@ -97,7 +100,7 @@ export const relayedAppendApi = peerApi(
       baseOffset: int64,
       logAppendTimeMs: int64,
       logStartOffset: int64,
-      /** The batch is certainly not in the log, and the cause should pass. */
+      /** True if the batch is certainly not in the log and the error is transient. */
       mayResend: tagged(0, 0, bool, false),
     },
   }),
@@ -143,7 +146,7 @@ export const relayedReadApi = peerApi(
   }),
 )
 
-/** A client's request and its response, each with its header and without its length. */
+/** Carries a client's request and its response, each with its header but without the length prefix. */
 export const envelopeApi = peerApi(
   'Envelope',
   message({

@@ -1,6 +1,8 @@
 /**
- * Sends a relay's frames to other nodes. Under load it collects bulk frames for other zones into one object, and tells each node where its part is:
- * the store charges nothing for bytes, and the network does. All other traffic goes by wire at once, and so does everything while the store fails.
+ * Sends a relay's frames to other nodes. Under load it collects bulk frames for other zones into one object in the
+ * object store, and sends each node the position of its part. This saves money, because cross-zone network traffic is
+ * billed by the byte and store traffic is not. All other frames go over the network immediately, and so do bulk frames
+ * while the store is failing.
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
@@ -20,7 +22,7 @@ export interface OutboxParts {
   readonly forwarder: Pick<Forwarder, 'tellNode'>
   /** Null without an object store. */
   readonly objects: RelayStore | null
-  /** Of the traffic between zones. */
+  /** Reports the bytes sent to another zone. */
   readonly onSent: (to: NodeId, via: 'network' | 'store', bytes: number) => void
 }
 
@@ -34,14 +36,17 @@ export interface Frame {
 
 type Place = Pick<Delivery, 'object' | 'position' | 'crc32c'>
 
-/** The way to one node. */
+/** The send state for one destination node. */
 interface Route {
   readonly recent: RecentBytes
   /** Resolves when all bulk frames so far have been sent. */
   tail: Promise<void>
-  /** That node cannot read from the store until then. */
+  /** Until this time, frames for that node avoid the object store, because it cannot read from it. */
   avoidsUntilMs: number
-  /** Frames that go by wire together. Calls are apart from responses, because only responses may be sent twice. */
+  /**
+   * Frames that will go over the network together. Calls are kept apart from responses, because only responses may be
+   * resent.
+   */
   readonly due: { readonly calls: Frame[]; readonly responses: Frame[] }
 }
 
@@ -77,7 +82,10 @@ export class Outbox {
     return this.#heldBytes >= withinBudget('ceiling', heldBytesMax)
   }
 
-  /** By wire, in order, and ahead of bulk frames. The batches of one request share a delivery, and so do their responses. */
+  /**
+   * Sends a frame over the network, in order and ahead of bulk frames. The batches of one request share a delivery, and
+   * so do their responses.
+   */
   sendNow(to: NodeId, frame: Frame): void {
     const { due } = this.#routeTo(to)
     const frames = isCall(frame.kind) ? due.calls : due.responses
@@ -96,7 +104,10 @@ export class Outbox {
     }
   }
 
-  /** Bulk frames for one node are delivered in the order of the calls. */
+  /**
+   * Sends a frame that may travel through the object store. Bulk frames for one node are delivered in the order of
+   * these calls.
+   */
   sendBulk(to: NodeId, given: Frame): void {
     const { clock, objects } = this.#parts
     if (objects === null) return void this.sendNow(to, given)
@@ -119,7 +130,7 @@ export class Outbox {
     this.#schedule(objects, nowMs)
   }
 
-  /** The store has failed this node, or the given one. */
+  /** Avoids the object store for `avoidMs`, after it has failed for this node or for the node `of`. */
   avoidStore(of?: NodeId): void {
     const untilMs = this.#parts.clock.monotonicMs() + avoidMs
     if (of === undefined) this.#avoidsUntilMs = untilMs
@@ -134,7 +145,7 @@ export class Outbox {
   #schedule(objects: RelayStore, nowMs: number): void {
     const { objectBytesMin, objectBytesMax, intervalMs } = objects.limits
     const dueMs = (this.#collectedBytes >= objectBytesMin ? this.#putMs : this.#collectedSinceMs) + intervalMs
-    // Even when it is due, the other batches of the same request come along.
+    // Use a timer even if the flush is due, so that the other batches of the same request are included.
     const delayMs = this.#collectedBytes >= objectBytesMax ? 0 : Math.max(dueMs - nowMs, 0)
     this.#timer?.cancel()
     this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#flush(objects))
@@ -166,10 +177,10 @@ export class Outbox {
     }
   }
 
-  /** The object's key; null if it was not stored in time. */
+  /** Uploads an object. Returns its key, or null if it was not stored in time. */
   async #put(objects: RelayStore, body: Rope): Promise<string | null> {
     const { clock } = this.#parts
-    // The put may outlast the frames.
+    // Hold the memory, because the upload may continue after the frames are released.
     const release = holdMemory(body.chunks)
     const putting = objects.put(body).catch(() => '')
     const key = await within(clock, putMsMax, putting.finally(release))
@@ -224,10 +235,13 @@ export class Outbox {
 
 const bytesOf = (frames: readonly Frame[]) => concatRopes(frames.map(({ bytes }) => bytes))
 
-/** Longer than a round trip through the store: a client that waits for its responses sends in bursts. */
+/**
+ * Decay time of the traffic estimate. It is longer than a round trip through the store, because a client that waits for
+ * responses sends in bursts.
+ */
 const memoryMs = 500
 
-/** A sum that fades with time. */
+/** An exponentially decaying sum of bytes. */
 class RecentBytes {
   #bytes = 0
   #atMs = Number.NEGATIVE_INFINITY

@@ -1,6 +1,7 @@
 /**
- * Passes clients' requests on to other nodes, and serves what those pass on (docs/internals/relay.md). It has three uses: batches for a
- * partition whose leader has moved, all requests of a shared listener, and clients whose zone is not that of a diskless partition's writer.
+ * Forwards clients' requests to other nodes, and serves the requests that other nodes forward
+ * (docs/internals/relay.md). It has three uses: batches for a partition whose leader has moved, all requests of a
+ * shared listener, and clients in a different zone from a diskless partition's writer.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
@@ -43,15 +44,21 @@ export interface RelayParts {
 const clientsMax = 10_000
 const clientCharsMax = 512
 const tellAgainMs = 10_000
-/** The controller takes less to notice a dead node. */
+/**
+ * If sends to a live node fail for this long, this node counts as partitioned. The controller detects a dead node
+ * sooner than that.
+ */
 const unreachableMsMax = 5000
-/** How long a node that is cut off still answers a connection's other requests: the command line asks it what is wrong. */
+/**
+ * How long a partitioned node still serves a connection's local requests, so that the command line can ask it what is
+ * wrong.
+ */
 const cutOffGraceMs = 5000
-/** How long a node that stops waits for the outcomes of what it has forwarded for producers. */
+/** How long a stopping node waits for the outcomes of the producer requests that it has forwarded. */
 const closingMsMax = 5000
 
 export class Relay implements Relaying {
-  /** Of calls and responses between zones, by the zone that they went to. */
+  /** Bytes of calls and responses sent to other zones, by destination zone. */
   readonly sentBytes = new Map<string, { network: number; store: number }>()
   readonly peerHandlers: readonly Handler[]
   readonly #parts: RelayParts
@@ -60,7 +67,7 @@ export class Relay implements Relaying {
   readonly #racks = new NewestMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
   readonly #withSoftware = new WeakSet<ConnectionContext>()
   readonly #cutOffSinceMs = new WeakMap<ConnectionContext, number>()
-  /** Each is made on first use: most nodes seldom relay. */
+  /** This and the next two fields are initialized on first use, because most nodes rarely relay. */
   #madeCalls: RelayCalls | null = null
   #reads: ReadRelay | null = null
   #lastId: number | null = null
@@ -102,7 +109,7 @@ export class Relay implements Relaying {
     return this.#appends.forwardedCount
   }
 
-  /** The handler as clients get it. */
+  /** Wraps a handler so that client requests are forwarded according to the API's route. */
   withRelay(given: Handler): Handler {
     const route = routes.get(given.api) as Route
     const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#parts.forwarder) : given
@@ -124,7 +131,10 @@ export class Relay implements Relaying {
     }
   }
 
-  /** A client of a shared listener reaches another node only on a new connection. */
+  /**
+   * Closes a shared listener's connection if this node is partitioned from others. The client can reach another node
+   * only by reconnecting.
+   */
   #closeIfCutOff(route: Route, { connection }: RequestContext): void {
     const { storage, clock } = this.#parts
     const isCutOff = storage.isCutOff === true || (this.#madeCalls?.unreachableMs ?? 0) >= unreachableMsMax
@@ -142,7 +152,10 @@ export class Relay implements Relaying {
     return this.#reads.read(partitions, request, context)
   }
 
-  /** Java's consumer follows a referral only to a node that Metadata lists as a replica, and it may ask any node for that list. */
+  /**
+   * Records a client's rack and broadcasts it to all nodes. The Java consumer follows a preferred read replica only if
+   * Metadata lists that node as a replica, and it may send Metadata to any node.
+   */
   noteRack(asker: ZonedAsker, rack: string): void {
     const { storage, clock, forwarder } = this.#parts
     const client = nameOf(asker)
@@ -164,8 +177,8 @@ export class Relay implements Relaying {
   }
 
   /**
-   * Whether the client may be kafkajs, with other brokers to talk to: it drops the records of a request that fails while those respond.
-   * kafkajs does not name its software, as current clients do.
+   * Whether the client may be kafkajs with other brokers to talk to. kafkajs drops the records of a failed request if
+   * the other brokers respond. It is recognized by not naming its software in ApiVersions, which current clients do.
    */
   mayDropRecords(asker: Pick<RequestContext, 'parts' | 'connection'>): boolean {
     return !this.#withSoftware.has(asker.connection) && sharedListenerOf(asker) === null
@@ -187,7 +200,7 @@ export class Relay implements Relaying {
     return this.#madeCalls
   }
 
-  /** The first is random: ids of different processes must differ. */
+  /** Ids start at a random value, so that they differ between processes. */
   #nextId(): number {
     this.#lastId ??= Buffer.from(this.#parts.random.bytes(6)).readUIntBE(0, 6) * 16
     return ++this.#lastId
@@ -201,5 +214,8 @@ export class Relay implements Relaying {
   }
 }
 
-/** Two clients with one name do no harm: one of them is told of a replica that it does not use. */
+/**
+ * Identifies a client by host and client id. A collision is harmless: one of the clients sees an extra replica that it
+ * does not use.
+ */
 const nameOf = ({ connection, clientId }: ZonedAsker) => `${connection.clientHost} ${clientId}`.slice(0, clientCharsMax)

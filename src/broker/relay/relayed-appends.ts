@@ -1,6 +1,7 @@
 /**
- * The leader's side of forwarded batches. A relay numbers the batches of a stream. After a gap or a retriable refusal the leader refuses those
- * that the relay sent before it knew of that, so that the earlier batch can be sent again without being overtaken.
+ * The leader's side of forwarded batches. A relay numbers the batches of a stream. After a gap or a retriable refusal,
+ * the leader refuses all later batches that the relay sent before it learned of the problem. The earlier batch can then
+ * be resent without being overtaken.
  */
 import type { Offset } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
@@ -17,18 +18,21 @@ import { relayedAppendApi } from './messages.ts'
 type Request = Body<typeof relayedAppendApi.request>
 type Response = Body<typeof relayedAppendApi.response>
 
-/** What the leader knows of a stream. */
+/** The leader's state for one stream. */
 interface Arrivals {
-  /** Negative, and so unlike those of this node's own connections. */
+  /** The stream's order id. It is negative, to differ from the ids of this node's own connections. */
   readonly id: number
   last: number
-  /** The highest number that was skipped. */
+  /** The highest batch number that never arrived. */
   lost: number
-  /** By partition: the number of the first refused batch that the relay did not know of yet. Null before any refusal. */
+  /**
+   * By partition, the number of the refused batch that blocks later ones until the relay has learned of it. Null before
+   * any refusal.
+   */
   refused: Map<string, number> | null
 }
 
-/** A stream that is forgotten continues without an error, unless it has batches under way. */
+/** Maximum number of tracked streams. An evicted stream continues without an error, unless it has batches in flight. */
 const streamsMax = 100_000
 
 export function relayedAppendHandler(): Handler {
@@ -74,7 +78,10 @@ function placeOf(arrivals: Arrivals, { number, settled, topicId, index, mayWait 
   }
 }
 
-/** A node never forwards a forwarded batch. The relay sends it again when the two agree on the leader. */
+/**
+ * Appends locally, or refuses the batch if this node is not the leader. A forwarded batch is never forwarded again; the
+ * relay resends it once both nodes agree on the leader.
+ */
 function appendHere(
   { topicId, index, records, acks, timeoutMs, produceVersion, transactionalId, zone }: Request,
   place: OrderedPlace,

@@ -1,6 +1,7 @@
 /**
- * The small requests that clients send to a partition's leader, at a relay. The handler runs as usual, and so checks access. Where it says
- * that this node does not lead a relayed partition, the writer is asked, and its response takes that place.
+ * Relays the small requests that clients send to a partition's leader, such as ListOffsets. The normal handler runs
+ * first, which checks the ACLs. For each relayed partition that gets a not-leader error, the request goes to the
+ * writer, whose result replaces that error.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'

@@ -1,8 +1,10 @@
 /**
- * Fetches at a relay. The relay keeps the client's session, and has a long poll under way at the leader of each relayed partition.
+ * Fetches at a relay. The relay holds the client's fetch session, and keeps a long poll in flight at the leader of each
+ * relayed partition.
  *
- * A fetch returns as soon as one writer, or this node itself, has something. The other polls go on, and the connection's next fetch takes what
- * they bring. If they were cancelled instead, partitions with a short way would starve those whose records travel through the store.
+ * A fetch returns as soon as one writer, or this node itself, has a result. The other polls continue, and the
+ * connection's next fetch takes their results. If they were cancelled instead, partitions with low latency would starve
+ * those whose records travel through the object store.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -24,15 +26,18 @@ import { waitMsWithin } from '../request/timeouts.ts'
 import { type RelayCalls, unsent } from './calls.ts'
 import { relayedReadApi } from './messages.ts'
 
-/** A poll that nobody wants any more ends after this. */
+/** Maximum wait of one poll, so that an abandoned poll ends soon. */
 const pollMsMax = 5000
-/** For the way through the store, beyond the poll's own wait. */
+/** Time allowed for a response to travel through the object store, in addition to the poll's own wait. */
 const travelMsMax = 8000
-/** A fetch that has nothing waits this much longer than it was told to, for responses that are on their way. */
+/** A fetch without results waits this much longer than its `maxWaitMs`, for responses that are in flight. */
 const graceMs = 2000
-/** How long records wait for the fetch that takes them. */
+/** How long a poll's records are kept for the next fetch. */
 const keptMs = 10_000
-/** On each side: what a relay keeps for later fetches, and what a writer has read and not sent yet. */
+/**
+ * Memory budget on each side: for the results that a relay keeps for later fetches, and for the records that a writer
+ * has read but not yet sent.
+ */
 const memoryBytes = () => withinBudget('gateway', 128 << 20)
 const pollBytesMax = 16 << 20
 const topicIdsSince = 13
@@ -40,14 +45,14 @@ const topicIdsSince = 13
 /** One partition's share of a poll. */
 interface Read {
   readonly writer: NodeId
-  /** Everything of the request that the result depends on. */
+  /** The request parameters that the result depends on: offset, leader epoch and isolation level. */
   readonly question: string
-  /** Null while the poll is under way. Else it has records or an error. */
+  /** Null while the poll is in flight. Afterwards it has records or an error. */
   found: Found | null
   onEnd: (() => void) | null
 }
 
-/** What a connection reads of one partition. */
+/** A connection's read state for one partition. */
 interface Reading {
   read: Read | null
   /** The offsets of the latest response, without its records. */
@@ -62,13 +67,13 @@ interface Relayed {
   readonly isAcrossZones: boolean
 }
 
-/** The relay's side. */
+/** The relay's side of relayed fetches. */
 export class ReadRelay {
   readonly #calls: RelayCalls
   readonly #clock: Clock
   readonly #readHere: ReadHere
   readonly #readings = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Reading>>()
-  /** Results that wait for a fetch, the oldest first. */
+  /** Poll results that wait for a fetch, oldest first. */
   readonly #kept = new Map<Reading, { readonly bytes: number; readonly atMs: number }>()
   #keptBytes = 0
   #timer: Timer | null = null
@@ -102,7 +107,7 @@ export class ReadRelay {
       const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE') }
       readings.set(partition, reading)
       seen.add(partition)
-      // A later request may change the session while this one waits.
+      // Copy `asked`, because a later request may change the session while this one waits.
       return [{ place, asked: { ...asked }, partition, reading, isAcrossZones: view !== null }]
     })
   }
@@ -128,7 +133,7 @@ export class ReadRelay {
       if (own.length > 0) here = await this.#readHere(own, request, { ...context, endOfWait: ended.signal })
       if (here.some(isNews)) end()
       await polling
-      // A wait that is ended returns no records, and there may be some.
+      // An aborted wait returns no records even if some have arrived, so read once more without waiting.
       if (own.length > 0 && !here.some(isNews)) here = await this.#readHere(own, { ...request, maxWaitMs: 0 }, context)
     } finally {
       end()
@@ -136,7 +141,8 @@ export class ReadRelay {
     }
     const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
     const taken = this.#take(relayed, request, bytesMax, context.connection.answerMemory)
-    // Relayed records come first: they cannot be read again cheaply, and are not there for every fetch.
+    // Relayed records get the byte budget first, because they are expensive to read again and are not available for
+    // every fetch.
     let left = bytesMax - bytesOf([...taken.values()])
     const isAlone = left === bytesMax
     const fitting = here.map(found => {
@@ -148,7 +154,7 @@ export class ReadRelay {
     return partitions.map((_, place) => taken.get(place) ?? (fitting[next++] as Found))
   }
 
-  /** Keeps polls under way until one has a result (true), or the time is over. */
+  /** Keeps polls in flight. Returns true as soon as one has a result, or false when the wait ends without one. */
   async #poll(
     relayed: readonly Relayed[],
     request: FetchRequest,
@@ -179,7 +185,7 @@ export class ReadRelay {
         if (reads.length === 0 || isOver || ended.aborted) return false
         for (const read of reads) read.onEnd = onEnd
         await new Promise<void>(resolve => (wake = resolve))
-        // Another fetch of the connection has taken over. Only a client that gave this one up does that.
+        // Another fetch on the connection has taken over the polls, which means that the client has abandoned this one.
         if (reads.some(read => read.onEnd !== onEnd)) return false
       }
     } finally {
@@ -194,7 +200,7 @@ export class ReadRelay {
       return reading.read
     })
     const { minBytes, isolationLevel } = request
-    // With no bytes at all, the writer would not wait.
+    // Request at least one byte, because with a limit of 0 the writer would not wait.
     const maxBytes = Math.max(Math.min(request.maxBytes, pollBytesMax, memoryBytes() - this.#keptBytes), 1)
     const partitions = relayed.map(({ asked, partition }) => ({ ...asked, topicId: partition.topicId }))
     const body = { maxWaitMs, minBytes, maxBytes, isolationLevel, partitions }
@@ -215,7 +221,10 @@ export class ReadRelay {
     }
   }
 
-  /** By place in the request. What does not fit is kept for the next fetch. */
+  /**
+   * Takes the available results, keyed by their index in the request. Results that do not fit are kept for the next
+   * fetch.
+   */
   #take(relayed: readonly Relayed[], request: FetchRequest, bytesMax: number, memory?: AnswerMemory) {
     const taken = new Map<number, Found>()
     let bytes = 0
@@ -224,7 +233,7 @@ export class ReadRelay {
       const found = readOf(one, request)?.found ?? null
       const length = found?.records.length ?? 0
       if (found === null || (bytes > 0 && length > 0 && bytes + length > bytesMax)) {
-        // A consumer that is told that the log ends at or before its position may stop, or reset it.
+        // Omit stale offsets: a consumer that sees a log end below its position may stop or reset its position.
         const isBehind = reading.ends.highWatermark < asked.fetchOffset
         taken.set(place, isBehind ? nothingFound('NONE') : reading.ends)
         continue
@@ -274,7 +283,7 @@ const isNews = ({ error, records, readReplica }: Found) =>
 const questionOf = ({ fetchOffset, currentLeaderEpoch }: FetchPartition, { isolationLevel }: FetchRequest) =>
   `${fetchOffset} ${currentLeaderEpoch} ${isolationLevel}`
 
-/** The read that answers this fetch, if there is one. */
+/** Returns the partition's poll if it matches this fetch, otherwise null. */
 function readOf({ asked, partition, reading: { read } }: Relayed, request: FetchRequest): Read | null {
   if (read?.question !== questionOf(asked, request)) return null
   return read.found !== null || read.writer === partition.leader ? read : null
@@ -291,7 +300,7 @@ const asConsumer = {
   rackId: '',
 }
 
-/** The writer's side: a fetch without a session. */
+/** The writer's side of relayed fetches. Each poll is served as a fetch without a session. */
 export function relayedReadHandler(readHere: ReadHere): Handler {
   let heldBytes = 0
   const answerMemory: AnswerMemory = {
@@ -309,7 +318,7 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
     api: relayedReadApi,
     async handle({ partitions, ...limits }, context) {
       const asked = partitions.map(one => ({ ...one, topic: '', toldHighWatermark: -1, toldLogStart: -1 }))
-      // A signal of its own: many polls would exceed the listeners that one signal may have.
+      // Use a separate signal, because many concurrent polls would exceed the listener limit of a shared one.
       const connection = { ...peerConnection, answerMemory, signal: new AbortController().signal }
       const found = await readHere(
         asked,
@@ -318,7 +327,7 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
       )
       return {
         partitions: found.map(({ error, aborted = null, ...rest }) => {
-          // The relay knows the topic, and this node is behind.
+          // The relay knows the topic, so this node's metadata is stale. Return a retriable error.
           const told = error === 'UNKNOWN_TOPIC_ID' ? 'NOT_LEADER_OR_FOLLOWER' : error
           if (rest.release !== undefined) context.releases.push(rest.release)
           return { ...rest, errorCode: kafkaErrors[told], aborted }

@@ -1,4 +1,7 @@
-/** Where each API is served for the clients of a shared listener, who send every request to the one broker that they see. */
+/**
+ * Defines which node serves each API for the clients of a shared listener. These clients see a single broker and send
+ * every request to it.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
@@ -9,29 +12,38 @@ import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { BrokerParts, RequestContext } from '../request/context.ts'
 
 /**
- * `here`: by the node that received it. `leaders`: its handler relays partition by partition. `nowhere`: the sessions and locks of a share
- * consumer belong to its connection at each leader.
+ * - `here`: served by the node that received the request.
+ * - `leaders`: the handler relays each partition to its leader.
+ * - `nowhere`: not served, because a share consumer's sessions and locks are tied to its connection to each leader.
  */
 export type Route = 'here' | 'leaders' | 'nowhere' | Enveloped
 
 /** The request, or parts of it, go to other nodes in envelopes. */
 export interface Enveloped<A extends Api = Api> {
-  /** -1 for a node that does not exist at the moment. */
+  /**
+   * Splits the request by target node. The node id is -1 if there currently is no target, as for a leaderless
+   * partition.
+   */
   partsOf(request: Body<A['request']>, context: RequestContext): readonly (readonly [NodeId, Body<A['request']>])[]
-  /** The field of the response in which the items of all parts are put together. */
+  /** The response field in which the items of all parts are concatenated. */
   readonly list?: string
-  /** For a part whose node does not respond; NOT_COORDINATOR if left out. */
+  /** The error for a part whose node does not respond. Default: NOT_COORDINATOR. */
   readonly unreachable?: KafkaErrorName
-  /** Set for requests that follow a moving coordinator on every listener: whether the response is that of a former or future one. */
+  /**
+   * Whether the response means that the coordinator is moving, so that the request is retried. Requests that define
+   * this follow the coordinator on every listener.
+   */
   hasMoved?(response: Draft<A['response']>): boolean
-  /** Adapts a node's response, which is null if there is none. */
+  /** Adapts a node's response for the client. `response` is null if the node did not respond. */
   shown?(response: Draft<A['response']> | null, nodeId: NodeId): Draft<A['response']>
 }
 
 type Request<A extends Api> = Body<A['request']>
 type Coordinator = (key: string, parts: BrokerParts) => NodeId
 
-/** Without a coordinator this node responds: it says so, or creates the coordinators' topic. */
+/**
+ * If there is no coordinator, this node handles the request: it returns an error or creates the coordinators' topic.
+ */
 const orHere = (nodeId: NodeId, { storage }: BrokerParts) => (nodeId < 0 ? storage.nodeId : nodeId)
 const ofGroup: Coordinator = (groupId, parts) => orHere(parts.groups.coordinatorOf(groupId), parts)
 const ofTransaction: Coordinator = (id, parts) => orHere(parts.transactions.coordinatorOf(id), parts)
@@ -41,7 +53,10 @@ const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown
 const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerParts) => NodeId) =>
   route(api, { partsOf: (request, { parts }) => [[nodeOf(request, parts), request]] })
 
-/** After a coordinator's error in the middle of a transaction, kafkajs writes records twice or fails the commit. */
+/**
+ * Route for transaction requests, which follow a moving coordinator. After a coordinator error in the middle of a
+ * transaction, kafkajs would duplicate records or fail the commit.
+ */
 const inTransaction = <A extends Api>(
   api: A,
   idOf: (request: Request<A>) => string,
@@ -52,7 +67,10 @@ const inTransaction = <A extends Api>(
     hasMoved: response => coordinatorMoved.has(kafkaErrorName(errorOf(response) ?? kafkaErrors.NONE)),
   })
 
-/** Each coordinator gets its own items of the list `field`. An item is a key, or has a group id. */
+/**
+ * Route that splits the list `field` among the coordinators of its items. An item is either a key or an object with a
+ * group id.
+ */
 function split<A extends Api>(
   api: A,
   field: keyof Request<A> & string,
@@ -73,7 +91,10 @@ function split<A extends Api>(
   })
 }
 
-/** To every leader of the coordinators' topic. A list that lacks one of them is an error, not a shorter list. */
+/**
+ * Route to every leader of the coordinators' topic. If one does not respond, the client gets an error instead of a
+ * silently incomplete list.
+ */
 function toAllCoordinators<A extends Api>(api: A, list: keyof Body<A['response']> & string, topic: string) {
   return route(api, {
     list,
@@ -128,7 +149,7 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   whole(apis.initProducerId, ({ transactionalId: id }, parts) =>
     id === null ? parts.storage.nodeId : ofTransaction(id, parts),
   ),
-  // Only brokers name several transactions, and they do not use a client's listener.
+  // Route by the first transaction. Only brokers send several, and they do not use a client listener.
   inTransaction(
     apis.addPartitionsToTxn,
     ({ transactions: [first], v3AndBelowTransactionalId }) => first?.transactionalId ?? v3AndBelowTransactionalId,
@@ -143,7 +164,7 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   ),
   split(apis.describeTransactions, 'transactionalIds', 'transactionStates', ofTransaction),
   toAllCoordinators(apis.listTransactions, 'transactionStates', transactionTopicName),
-  // `kafka-transactions abort` names one partition.
+  // Route by the first partition, because `kafka-transactions abort` names only one.
   route(apis.writeTxnMarkers, {
     unreachable: 'NOT_LEADER_OR_FOLLOWER',
     partsOf(request, { parts }) {
@@ -153,7 +174,8 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
     },
   }),
 
-  // Clients key directories by path, and nodes often have the same one. A missing node shows as an offline directory.
+  // Prefix each path with its node id, because clients key directories by path and nodes often use the same one. A node
+  // that does not respond appears as an offline directory.
   route(apis.describeLogDirs, {
     list: 'results',
     partsOf: (request, { parts }) => parts.storage.nodes().map(({ nodeId }) => [nodeId, request]),

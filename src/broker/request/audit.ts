@@ -4,13 +4,13 @@ import type { AskedEvent } from '../../engine/api/events.ts'
 import type { TopicSpec } from '../../engine/api/storage.ts'
 import type { RequestContext } from './context.ts'
 
-/** For who makes topics in the name of a request's client. */
+/** Returns a callback that logs a topic's creation on behalf of the request's client. */
 export function tellOfMade(context: RequestContext): (spec: TopicSpec) => void {
   return ({ name: topic, partitions, configs }) =>
     tell(context, { event: 'topic created', topic, partitions, configs: Object.fromEntries(configs) })
 }
 
-/** Tells of what the request's client asked for. */
+/** Logs a change that the request's client made. */
 export function tell({ parts, clientId, connection }: RequestContext, event: AskedEvent): void {
   parts.onEvent?.({ ...event, by: { clientId, address: connection.clientHost.replace(/^\//, '') } })
 }

@@ -1,12 +1,13 @@
 /**
- * A topic that another node has just made may not be known here yet. Before it is called unknown, the metadata is brought up
- * to date; a client that was told of the topic elsewhere is not told otherwise here.
+ * A topic that another node has just created may not be known on this node yet. The broker therefore catches up with
+ * the metadata before it reports a topic as unknown, so that it never contradicts what the client learned from another
+ * node.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type ConnectionContext, peerConnection } from './context.ts'
 
-/** A topic, by name or by id, and those of its partitions that are meant. */
+/** A topic that a request refers to, by name or by id, and the partitions that it names. */
 export interface NamedTopic {
   readonly name?: string | null
   readonly topicId?: TopicId
@@ -15,7 +16,7 @@ export interface NamedTopic {
 
 export class TopicNews {
   readonly #storage: Storage
-  /** When the last request of a connection that waits has gone on. */
+  /** By connection, a promise that resolves when its last waiting request has proceeded. */
   readonly #lines = new WeakMap<ConnectionContext, Promise<void>>()
 
   constructor(storage: Storage) {
@@ -23,12 +24,13 @@ export class TopicNews {
   }
 
   /**
-   * Resolves when a request may go on. It waits for news where it names a topic that is not known here, and then also for those before it
-   * on its connection that do: records and positions keep their order. Null, so that nobody has to wait, when there is nothing to wait for.
+   * Returns a promise that resolves when a request may proceed, or null if it need not wait. A request waits for a
+   * metadata catch-up if it names an unknown topic or partition. It also waits behind earlier waiting requests of its
+   * connection, so that records and offset commits keep their order.
    */
   turn(connection: ConnectionContext, topics: Iterable<NamedTopic>): Promise<unknown> | null {
     const news = this.#knows(topics) ? null : this.#storage.catchUp()
-    // Requests of other nodes come in no order.
+    // Requests from other nodes have no order to preserve.
     if (connection === peerConnection) return news
     const before = this.#lines.get(connection)
     if (before === undefined && news === null) return null

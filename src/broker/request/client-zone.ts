@@ -1,6 +1,6 @@
 /**
- * A client's zone, and the node that serves it there. A zone is a rack. A diskless partition has one writer, so a client in another zone
- * talks to a relay: a node of its own zone that passes its requests on (docs/internals/relay.md).
+ * Finds a client's zone, and the node that serves it there. A zone is a rack. A diskless partition has one writer, so a
+ * client in another zone talks to a relay: a node in its own zone that forwards its requests (docs/internals/relay.md).
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -8,13 +8,19 @@ import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { ZonedAsker } from './context.ts'
 import { nodesSeenBy, sharedListenerOf } from './nodes.ts'
 
-/** Noted in place of a rack for a share consumer. Relays do not pass ShareFetch on, so it must see the real leaders. */
+/**
+ * Recorded instead of a rack for a share consumer. Relays do not forward ShareFetch, so such a consumer must see the
+ * real leaders.
+ */
 export const noRelays = ''
 
 const zoneKey = 'tidelog_zone='
 const zoneInClientId = /(?:^|[^A-Za-z0-9])tidelog_zone=([^,;\s]+)/
 
-/** Of its listener, else of its client id. Null for none, without an object store, and on a shared listener. */
+/**
+ * Returns the client's zone, taken from its listener or else from its client id. Null if neither gives one, without an
+ * object store, and on a shared listener.
+ */
 export function zoneOf({ parts, connection, clientId }: ZonedAsker): string | null {
   if (parts.relaying?.hasZones !== true || sharedListenerOf({ parts, connection }) !== null) return null
   const { listenerZones } = parts.configs.settings
@@ -23,7 +29,7 @@ export function zoneOf({ parts, connection, clientId }: ZonedAsker): string | nu
   return clientId?.includes(zoneKey) === true ? (zoneInClientId.exec(clientId)?.[1] ?? null) : null
 }
 
-/** The nodes of one zone as one client sees them, for the length of a request. */
+/** One client's view of the nodes in one zone, valid for one request. */
 export class ZoneView {
   readonly zone: string
   readonly #asker: ZonedAsker
@@ -44,14 +50,15 @@ export class ZoneView {
     return zone === null ? null : new ZoneView(asker, zone)
   }
 
-  /** As `of`, for responses that name leaders. Null also for a share consumer. */
+  /** Like `of`, for responses that name leaders. Also returns null for a share consumer. */
   static shownTo(asker: ZonedAsker): ZoneView | null {
     return asker.parts.relaying?.rackOf(asker) === noRelays ? null : ZoneView.of(asker)
   }
 
   /**
-   * The relay that the client is told to use; null where the writer serves it. The choice depends on neither the writer nor the node that is
-   * asked, and a node that comes or goes changes only its own share.
+   * Returns the relay that the client should use for the partition, or null if the writer serves it directly.
+   * Rendezvous hashing makes the choice independent of the writer and of the responding node. A node that joins or
+   * leaves affects only its own share of partitions.
    */
   relayOf(partition: PartitionStore): NodeId | null {
     if (!this.#isWrittenOutside(partition)) return null
@@ -60,7 +67,10 @@ export class ZoneView {
     return this.#members.reduce<NodeId | null>((a, b) => (a !== null && weight(a) >= weight(b) ? a : b), null)
   }
 
-  /** Every node of the zone relays, not only the chosen one: a change of the choice then needs no new leader epoch. */
+  /**
+   * Whether this node relays the partition. Every node of the zone does, not only the chosen one, so a change of relay
+   * needs no new leader epoch.
+   */
   isRelayedHere(partition: PartitionStore): boolean {
     return this.#isWrittenOutside(partition) && this.#members.includes(this.#asker.parts.storage.nodeId)
   }
@@ -71,5 +81,5 @@ export class ZoneView {
   }
 }
 
-/** A CRC is linear, and would rank the nodes alike for many partitions. */
+/** Mixes the hash. A CRC is linear, and alone would rank the nodes the same way for many partitions. */
 const scramble = (value: number) => Math.imul(value ^ (value >>> 15), 0x9e37_79b1) >>> 0

@@ -1,4 +1,4 @@
-/** What OffsetCommit and TxnOffsetCommit have in common: many partitions in one request, each with an outcome of its own. */
+/** Code shared by OffsetCommit and TxnOffsetCommit, whose requests have many partitions, each with its own result. */
 import { invariant } from '../../base/invariant.ts'
 import type { OffsetToCommit } from '../../coordinator/groups/model/requests.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -11,7 +11,7 @@ interface AskedOffset {
   readonly committedMetadata: string | null
 }
 
-/** What is to be committed, or why it is not. */
+/** An offset to commit, or the error that prevents it. */
 export type AskedItem = OffsetToCommit | KafkaErrorName
 
 export function askedItems(found: Topic | KafkaErrorName, partitions: readonly AskedOffset[]): AskedItem[] {
@@ -29,7 +29,7 @@ export function askedItems(found: Topic | KafkaErrorName, partitions: readonly A
   })
 }
 
-/** Commits what can be. Gives the outcomes one by one, in the order of the request. */
+/** Commits the valid items. Returns a function that yields each item's result, in request order. */
 export async function outcomesOf(
   items: readonly AskedItem[],
   commit: (offsets: readonly OffsetToCommit[]) => Promise<readonly KafkaErrorName[]>,

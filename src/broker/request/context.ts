@@ -1,4 +1,7 @@
-/** What a handler knows about a request besides its body: where it came from, how long it may take, and the broker's parts. */
+/**
+ * The context that a handler gets with a request's body: the connection, the deadline and the broker's shared
+ * components.
+ */
 
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
@@ -28,25 +31,25 @@ import type { BatchPlace, ProduceOrders, QueuedInput } from '../records/produce-
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
 import type { TopicMaker } from './topic-creation.ts'
 
-/** What the server knows of a connection; the same object for all of its requests. */
+/** The server's state for a connection. All requests of the connection get the same object. */
 export interface ConnectionContext extends QueuedInput {
   readonly principal: string
-  /** The second name of a client certificate: see `Identity`. */
+  /** The alternative principal name from a client certificate. See `Identity`. */
   readonly alias?: string | undefined
-  /** Where the client is, in the form in which Kafka tells it (of a group's members): `/192.0.2.1`. */
+  /** The client's address, in the form that Kafka reports for group members: `/192.0.2.1`. */
   readonly clientHost: string
   /** The name of the listener that accepted the connection. Empty for requests of other nodes and of the gateway. */
   readonly listener: string
-  /** The address by which this client reaches this node, told to it in Metadata. */
+  /** The address at which this client reaches this node, as advertised in Metadata. */
   readonly advertised: { readonly host: string; readonly port: number }
   /**
-   * Aborts when nobody will read an answer any more: the connection closed, or the node stops. Asked for only by what waits,
-   * so that it may be made on demand.
+   * Aborts when responses can no longer be delivered, because the connection closed or the node is stopping. Only code
+   * that waits should read it, so that it can be created lazily.
    */
   readonly signal: AbortSignal
-  /** Whether records may go to the client out of the files that they lie in (`wire/records-in-file.ts`). */
+  /** Whether records may be sent to the client directly from their segment files (`wire/records-in-file.ts`). */
   readonly takesFiles?: boolean
-  /** Left out where nobody bounds it. */
+  /** The memory budget for responses. Undefined means unlimited. */
   readonly answerMemory?: AnswerMemory | undefined
 }
 
@@ -55,26 +58,29 @@ export interface RequestContext {
   readonly principal: string
   readonly clientId: string | null
   readonly version: number
-  /** Monotonic time at which the request must be answered, whatever it says itself. */
+  /** Monotonic time by which the response must be sent, whatever timeout the request states. */
   readonly deadlineMs: number
-  /** What is to be called when the answer's bytes have been sent. */
+  /** Callbacks to run once the response's bytes have been sent. */
   readonly releases: (() => void)[]
-  /** Says that nobody looks at the request's bytes any more, so that their memory is used again. Never called: it is not. */
+  /**
+   * Call this when the request's bytes are no longer needed, so that their memory can be reused. If it is never called,
+   * the memory is not reused.
+   */
   readonly releaseRequest?: (() => void) | undefined
-  /** Ends the wait of a fetch, in place of the connection's signal. */
+  /** If set, this signal ends a fetch's wait instead of the connection's signal. */
   readonly endOfWait?: AbortSignal
   readonly parts: BrokerParts
 }
 
-/** What the handlers share. */
+/** The components that all handlers share. */
 export interface BrokerParts {
-  /** The APIs that are answered, in order of their keys. */
+  /** The APIs that the broker serves, sorted by key. */
   readonly served: readonly Api[]
   readonly storage: Storage
   readonly clock: Clock
   readonly configs: BrokerConfigs
   readonly access: Access
-  /** The rules themselves, and whether they hold. */
+  /** The ACL authorizer, which also knows whether ACLs are enforced. */
   readonly acls: AclAccess
   readonly producerIds: ProducerIds
   readonly produceOrders: ProduceOrders
@@ -89,22 +95,22 @@ export interface BrokerParts {
   readonly queueStore: RoutedQueueStore
   /** Null on a standalone node. */
   readonly forwarder: Forwarder | null
-  /** Those of the partitions that this node leads. */
+  /** The queues of the partitions that this node leads. */
   readonly queues: LeaderQueues
   readonly shareSessions: ShareSessions
   readonly transactions: TransactionCoordinator
   readonly verifier: TransactionVerifier
   readonly transactionalAppends: TransactionalAppends
-  /** Left out for those who have none: other nodes, and the program with the broker inside. */
+  /** Undefined for callers without quotas: other nodes and the embedding program. */
   readonly quotas?: ClientQuotas
-  /** Told of what becomes of topics, records and groups. */
+  /** Called with events of topics, records and groups. */
   readonly onEvent?: (event: BrokerEvent) => void
 }
 
 /** Whether a Kafka client is at the other end. */
 export const isOfClient = ({ listener }: ConnectionContext): boolean => listener !== ''
 
-/** Who asks when a node does. What its client may do has been looked at there. */
+/** The connection context for requests from other nodes. The sending node has already authorized its client. */
 export const peerConnection: ConnectionContext = {
   principal: principalOf('tidelog'),
   clientHost: '',
@@ -115,28 +121,34 @@ export const peerConnection: ConnectionContext = {
 
 export type ZonedAsker = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
 
-/** What handlers need of the relay (`broker/relay/`), which passes clients' requests on to other nodes. */
+/**
+ * The interface through which handlers use the relay (`broker/relay/`), which forwards clients' requests to other
+ * nodes.
+ */
 export interface Relaying {
-  /** Zones need an object store. */
+  /** Whether zones are available. They need an object store. */
   readonly hasZones: boolean
-  /** Appends at whichever node leads. Batches of one connection and partition keep the order of the calls. */
+  /** Appends at the partition's leader. Batches of one connection and partition keep the order of the calls. */
   append(
     batch: ProducedBatch,
     header: BatchHeader,
     place: BatchPlace | null,
     context: RequestContext,
   ): Promise<AppendOutcome>
-  /** Null if none of the partitions is relayed. */
+  /** Serves a fetch that includes relayed partitions. Returns null if none of them is relayed. */
   read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null
-  /** A consumer is being sent to a relay because of its `client.rack`; or, with `noRelays`, to the writers. */
+  /**
+   * Records that a consumer is redirected to a relay because of its `client.rack`. With `noRelays`, records that it
+   * must use the writers directly.
+   */
   noteRack(asker: ZonedAsker, rack: string): void
-  /** The rack that `noteRack` was told for this client, on any node. */
+  /** Returns the rack that any node recorded for this client with `noteRack`, or null. */
   rackOf(asker: ZonedAsker): string | null
-  /** The client has named its software in ApiVersions. */
+  /** Records that the client named its software in ApiVersions. */
   noteSoftware(connection: ConnectionContext): void
 }
 
-/** Reads partitions that this node has itself, as Fetch does. */
+/** Reads partitions from this node's own replicas, as Fetch does. */
 export type ReadHere = (
   partitions: readonly FetchPartition[],
   request: FetchRequest,

@@ -1,13 +1,16 @@
-/** What Kafka calls features: by their levels clients choose how they speak to the broker. They are what they are in a release of tidelog. */
+/**
+ * Kafka's feature flags, by whose levels clients choose which protocols to use. Their levels are fixed in each tidelog
+ * release.
+ */
 import type { Api } from '../../wire/api-keys.ts'
 
 export interface Feature {
   readonly name: string
   readonly levelMin: number
   readonly levelMax: number
-  /** By which everything works. */
+  /** The finalized level, which is in effect. */
   readonly level: number
-  /** The keys of the APIs without which a broker does not have the feature. */
+  /** Keys of the APIs that the broker must serve to have this feature. */
   readonly apiKeys: readonly number[]
 }
 
@@ -18,11 +21,12 @@ const features: readonly Feature[] = [
   { name: 'share.version', levelMin: 0, levelMax: 2, level: 2, apiKeys: [76, 77, 78, 79] },
   // StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071).
   { name: 'streams.version', levelMin: 0, levelMax: 1, level: 1, apiKeys: [88, 89] },
-  // 2: partitions come into a transaction by being written to, and each transaction has an epoch of its own (KIP-890).
+  // Level 2: a write adds its partition to the transaction implicitly, and each transaction has its own epoch
+  // (KIP-890).
   { name: 'transaction.version', levelMin: 0, levelMax: 2, level: 2, apiKeys: [] },
 ]
 
-/** In order of name. */
+/** Returns the features that the served APIs support, sorted by name. */
 export function featuresOf(served: readonly Api[]): Feature[] {
   return features.filter(({ apiKeys }) => apiKeys.every(key => served.some(api => api.key === key)))
 }

@@ -1,4 +1,4 @@
-/** How a request finds a topic and a partition, and what it is told where there is none that this node can serve. */
+/** Looks up a request's topics and partitions, and chooses the error for those that this node cannot serve. */
 import type { TopicId } from '../../base/ids.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
@@ -8,10 +8,10 @@ import { noRelays, ZoneView } from './client-zone.ts'
 import type { RequestContext, ZonedAsker } from './context.ts'
 import { sharedListenerOf } from './nodes.ts'
 
-/** Who asks, of which broker. */
+/** The requesting principal and the broker's components. */
 type Asker = Pick<RequestContext, 'principal' | 'parts'>
 
-/** A topic of a request, named by id where the version has ids; `byId` says which. */
+/** Authorizes and looks up a topic, by id if `byId` is set and otherwise by name. */
 export function findTopic(
   context: Asker,
   rule: AccessRule,
@@ -21,15 +21,17 @@ export function findTopic(
 ): Topic | KafkaErrorName {
   const { storage, access } = context.parts
   const topic = byId ? storage.topicById(id) : storage.topicByName(name)
-  // Who may not use a name is told the same whether there is such a topic or not. An id cannot be guessed.
+  // An unauthorized client gets the same error whether or not the name exists. An unknown id needs no such protection,
+  // because ids cannot be guessed.
   const known = topic?.name ?? (byId ? null : name)
   if (known !== null && !access.check(context.principal, rule, known)) return rule.refusal
   return topic ?? (byId ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION')
 }
 
 /**
- * A partition of a topic that this node leads. A client that states a leader epoch has learnt it from metadata: when it is
- * older than ours the client must refresh, when it is newer we must. As with Apache Kafka, who has no copy does not compare.
+ * Returns the partition if this node leads it, otherwise an error. If the client's leader epoch is older than this
+ * node's, the client must refresh its metadata; if it is newer, this node must. As in Apache Kafka, a node that is not
+ * a replica does not compare epochs.
  */
 export function findPartition(
   context: Pick<Asker, 'parts'>,
@@ -49,8 +51,9 @@ export function findPartition(
 }
 
 /**
- * `findPartition` for a response that states an end. A quorum confirms this node's metadata first, once for the whole request: a
- * leader that was replaced without knowing it would state an end below the one that its successor has stated.
+ * Returns a `findPartition` for responses that report an end offset. It first confirms this node's metadata with a
+ * quorum, once per request. A leader that was replaced without knowing it would otherwise report an end offset below
+ * the one that its successor has reported.
  */
 export async function confirmedFinder(
   context: Pick<Asker, 'parts'>,
@@ -76,7 +79,10 @@ export type PartitionFinder = (
   currentLeaderEpoch: number,
 ) => PartitionStore | KafkaErrorName
 
-/** Tells where partitions are, as Metadata and DescribeTopicPartitions do; for the length of one request. */
+/**
+ * Returns a function that describes a partition's leader and replicas for Metadata and DescribeTopicPartitions. Use it
+ * for one request only.
+ */
 export function partitionDescriber(asker: ZonedAsker) {
   const { parts } = asker
   const isShared = sharedListenerOf(asker) !== null
@@ -103,7 +109,8 @@ export function partitionDescriber(asker: ZonedAsker) {
     const plain = describe(partition)
     const relay = view.relayOf(partition)
     if (relay === null) return plain
-    // A rack is known from fetches only: the leader stays, and refers the consumer to the relay as to a follower.
+    // If the zone is known only from the `client.rack` of fetches, keep the real leader. It redirects the consumer to
+    // the relay as if that were a follower.
     const nodes = ownZone === null ? [partition.leader, relay] : [relay]
     return { ...plain, leaderId: nodes[0] as number, replicaNodes: nodes, isrNodes: nodes, offlineReplicas: [] }
   }

@@ -1,6 +1,7 @@
 /**
- * One handler per API: what answers its requests. A handler reads and decides; bytes are `broker/broker.ts`' matter. Outcomes are
- * data in the response; what a handler throws is either a `ProtocolError`, which closes the connection, or a fault.
+ * The interface of request handlers, one per API. A handler works on decoded requests; `broker/broker.ts` does the
+ * decoding and encoding. Errors are returned as data in the response. A handler throws only a `ProtocolError`, which
+ * closes the connection, or an unexpected fault.
  */
 import type { Api } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -10,19 +11,34 @@ import type { RequestContext } from './context.ts'
 
 export interface Handler<A extends Api = Api> {
   readonly api: A
-  /** Null for no response. What must happen in the order of the requests happens before the first await. */
+  /**
+   * Handles a request; null means no response. Work that must follow request order must happen before the first
+   * `await`.
+   */
   handle(request: Body<A['request']>, context: RequestContext): Answer<A> | Promise<Answer<A>>
-  /** The topics that the request is about: where one is not known here, the metadata is brought up to date before `handle`. */
+  /**
+   * The topics that the request refers to. If one is unknown on this node, the broker catches up with the metadata
+   * before it calls `handle`.
+   */
   topicsOf?(request: Body<A['request']>): Iterable<NamedTopic>
-  /** The answer to a request that failed as a whole; null where the response has no room for that. */
+  /**
+   * Builds the response for a request that failed as a whole. Returns null if the response format cannot carry the
+   * error.
+   */
   failed(request: Body<A['request']>, error: KafkaErrorName, context: RequestContext): Answer<A>
-  /** As if each item of a request that was not handled had met the error; `failed`, where it says the same. */
+  /**
+   * Builds a response in which every item has the error, for a request that was not handled. If omitted, `failed` is
+   * used.
+   */
   refused?(request: Body<A['request']>, error: KafkaErrorName, context: RequestContext): Answer<A>
 }
 
 export type Answer<A extends Api> = Draft<A['response']> | null
 
-/** A handler among others, its types forgotten: `broker/broker.ts` hands each what was decoded by its own table. */
+/**
+ * Erases a handler's request and response types, so that handlers fit in one list. This is safe because
+ * `broker/broker.ts` decodes each request with its handler's own schema.
+ */
 export function handler<A extends Api>(definition: Handler<A>): Handler {
   return definition as unknown as Handler
 }

@@ -1,4 +1,4 @@
-/** What may come between a request and its handler: a look at each, and a fault in the place of the answer. */
+/** A hook that inspects each request before its handler, and can inject a fault instead of the normal response. */
 import type { Api } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ConnectionContext } from './context.ts'
@@ -7,18 +7,18 @@ export interface Call {
   readonly api: Api
   readonly version: number
   readonly clientId: string | null
-  /** Decoded; only to be looked at within the call, as its bytes may be the log's afterwards. */
+  /** The decoded request. Read it only during the call, because the log may take ownership of its bytes afterwards. */
   readonly body: unknown
   readonly connection: ConnectionContext
 }
 
 export type Verdict =
   | { readonly do: 'answer'; readonly error: Exclude<KafkaErrorName, 'NONE'> }
-  /** The connection closes without an answer. */
+  /** Closes the connection without a response. */
   | { readonly do: 'drop' }
 
 /**
- * Null lets a request through at once, and in its order. A promise holds it back; requests behind it on the connection go on
- * unless they are held back, too.
+ * Returning null lets the request through immediately and in order. Returning a promise delays it; later requests on
+ * the connection proceed unless they are delayed too.
  */
 export type Intercept = (call: Call) => Verdict | null | Promise<Verdict | null>

@@ -1,6 +1,6 @@
 /**
- * Who leads the partitions that a request was refused for, told in the refusal itself: the client goes there at once, and need
- * not ask for metadata first (KIP-951).
+ * Leader hints (KIP-951): an error response names the partition's current leader, so that the client can go there
+ * without a Metadata request.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -18,21 +18,22 @@ export class LeaderHints {
     this.#context = context
   }
 
-  /** What goes into the partition's answer: nothing, unless the error is one that the client can learn from. */
+  /** Returns the fields to add to a partition's response, or null if the error has no leader hint. */
   of(error: KafkaErrorName, name: string, id: TopicId, index: number) {
     if (!taught.has(error) || sharedListenerOf(this.#context) !== null) return null
     const { storage } = this.#context.parts
     const partition = (storage.topicByName(name) ?? storage.topicById(id))?.partitions[index]
     if (partition === undefined) return null
     const { leader, leaderEpoch } = partition
-    // A client that was sent to the writer would stay there, across zones.
+    // Name the client's relay if it has one. A client that was sent to the writer would stay there and cause cross-zone
+    // traffic.
     const leaderId = ZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader
     const node = nodeSeenBy(this.#context, leaderId)
     if (node !== null) this.#nodes.set(leaderId, node)
     return { currentLeader: { leaderId, leaderEpoch } }
   }
 
-  /** What goes into the answer as a whole. */
+  /** The top-level response field with the endpoints of the hinted leaders, or null if there are none. */
   get nodes() {
     return this.#nodes.size === 0 ? null : { nodeEndpoints: [...this.#nodes.values()] }
   }

@@ -1,9 +1,9 @@
 /**
- * Fetching from the nearest replica (KIP-392): the leader sends a consumer to a follower in the consumer's rack, and that follower sends
- * it back when it cannot serve it.
+ * Fetching from the nearest replica (KIP-392). The leader redirects a consumer to a follower in the consumer's rack,
+ * and the follower redirects it back if it cannot serve it.
  *
- * Both use `PreferredReadReplica`. An error would bring Java's client and librdkafka back to the leader, too, but franz-go stays with
- * the follower as long as the leader is the same.
+ * Both directions use `PreferredReadReplica`. An error would also bring the Java client and librdkafka back to the
+ * leader, but franz-go stays with the follower as long as the leader is unchanged.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
@@ -14,20 +14,25 @@ import { ZoneView, zoneOf } from './client-zone.ts'
 import type { ConnectionContext, RequestContext } from './context.ts'
 import { nodesSeenBy } from './nodes.ts'
 
-/** A consumer that is back this soon, at the offset at which it was sent away, was not served there. */
+/**
+ * A consumer that returns within this time, at the offset at which it was redirected, was not served by the follower.
+ */
 const returnMsMax = 30_000
-/** The leader then serves it for this long. Else the two nodes could pass it back and forth for ever. */
+/**
+ * How long the leader then serves that consumer itself. Otherwise the two nodes could redirect it back and forth
+ * forever.
+ */
 const stayMs = 5_000
 
 interface Referral {
   readonly from: number
   readonly leaderEpoch: number
   readonly atMs: number
-  /** Null until the consumer has come back unserved. */
+  /** Until when the leader serves the consumer itself. Null unless the consumer has returned unserved. */
   staysUntilMs: number | null
 }
 
-/** The leader's side. */
+/** The leader's side: redirects consumers to followers. */
 export class ReadReferrals {
   readonly #clock: Clock
   readonly #latest = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Referral>>()
@@ -36,14 +41,17 @@ export class ReadReferrals {
     this.#clock = clock
   }
 
-  /** Replaces the partitions that a follower in the consumer's rack should serve. The response must then be sent without a wait. */
+  /**
+   * Replaces the read with a redirect for each partition that a follower in the consumer's rack should serve. A
+   * response with a redirect must be sent without waiting.
+   */
   refer(wanted: Wanted[], rack: string, context: RequestContext): Wanted[] {
     if (!context.parts.configs.settings.followersServe || rack === '' || isOwnRack(rack, context)) return wanted
     const near = new Set(nodesSeenBy(context).flatMap(node => (node.rack === rack ? [node.nodeId] : [])))
     if (near.size === 0) return wanted
     return wanted.map(want => {
       const { partition, from } = want
-      // Only the leader can say that an offset is out of range.
+      // Do not redirect an offset that is out of range, because only the leader may report that error.
       if (partition === null || from < partition.logStartOffset || from > partition.highWatermark) return want
       const relay = partition.isStored === true ? relayFor(partition, rack, context) : null
       const candidates =
@@ -71,7 +79,10 @@ export class ReadReferrals {
   }
 }
 
-/** A diskless partition has no followers, and a relay takes their place. Another source of the client's zone goes before its rack. */
+/**
+ * A diskless partition has no followers, so a relay takes their place. A zone from the listener or the client id takes
+ * precedence over the rack.
+ */
 function relayFor(partition: PartitionStore, rack: string, context: RequestContext): NodeId | null {
   const isByRack = context.parts.relaying != null && zoneOf(context) === null
   return isByRack ? new ZoneView(context, rack).relayOf(partition) : null
@@ -83,7 +94,10 @@ export function isOwnRack(rack: string, { parts }: RequestContext): boolean {
   return rack !== '' && storage.nodes().some(node => node.nodeId === storage.nodeId && node.rack === rack)
 }
 
-/** The follower's side: what to do for a consumer of its rack, after `findPartition` has refused with `refusal`. */
+/**
+ * The follower's side, for a consumer in its rack after `findPartition` has failed with `refusal`. Returns the
+ * partition to read, or the result to send instead.
+ */
 export function followedPartition(
   context: RequestContext,
   topic: Topic,
@@ -96,7 +110,8 @@ export function followedPartition(
   if (currentLeaderEpoch < 0 || currentLeaderEpoch === partition.leaderEpoch) {
     return partition.isReadReplica === true ? partition : backToLeader(partition, context)
   }
-  // Java's client retries UNKNOWN_LEADER_EPOCH at the same node, and one that is cut off will not learn the epoch.
+  // Without a lease, return NOT_LEADER_OR_FOLLOWER. The Java client retries UNKNOWN_LEADER_EPOCH at the same node, and
+  // a partitioned node will never learn the epoch.
   return nothingFound(storage.isLeased ? refusal : 'NOT_LEADER_OR_FOLLOWER')
 }
 
@@ -107,7 +122,10 @@ export function whenStableKnown(wanted: readonly Wanted[]): Promise<unknown> {
   return Promise.all(unknown.map(({ partition }) => partition?.learnStableOffset?.()))
 }
 
-/** What a follower could not read, or has not got although it waited, is left to the leader. */
+/**
+ * Redirects the consumer to the leader if the follower's read failed, or its log still does not reach the offset after
+ * the wait.
+ */
 export function orBackToLeader(want: Wanted, found: Found, context: RequestContext): Found {
   const { partition } = want
   if (partition === null || !want.isFollowed || found.records.length > 0) return found

@@ -1,4 +1,7 @@
-/** The nodes as a client sees them: the brokers that are up, each at the address of the listener by which the client came. A shared listener shows one. */
+/**
+ * The nodes as a client sees them: the live brokers, each with its address for the listener that the client connected
+ * to. A shared listener shows a single broker.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { forwarding } from '../../cluster/commands.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
@@ -16,10 +19,13 @@ export interface NodeEndpoint {
 
 type Asker = Pick<RequestContext, 'parts' | 'connection'>
 
-/** By list of nodes, which stays the same object until a node changes, and by listener. Every request asks. */
+/**
+ * Cache for `sharedListenerOf`, which every request calls. It is keyed by the node list, which stays the same object
+ * until a node changes, and then by listener.
+ */
 const sharings = new WeakMap<readonly ClusterNode[], Map<string, SharedListener | null>>()
 
-/** Null unless the client came by a listener that several brokers advertise at one address. */
+/** Returns the client's listener if several brokers advertise it at one address, otherwise null. */
 export function sharedListenerOf({ parts, connection }: Asker): SharedListener | null {
   if (parts.relaying == null || !isOfClient(connection)) return null
   const nodes = parts.storage.nodes()
@@ -30,24 +36,25 @@ export function sharedListenerOf({ parts, connection }: Asker): SharedListener |
   return shared
 }
 
-/** The only broker of a shared listener; null on any other. */
+/** Returns the single virtual broker of a shared listener, or null on any other listener. */
 export function sharedBrokerOf(asker: Asker): NodeEndpoint | null {
   const shared = sharedListenerOf(asker)
   if (shared === null) return null
   const { storage } = asker.parts
-  // While the brokers disagree, one with an address of its own keeps its clients.
+  // While the brokers advertise different addresses, a broker with its own address advertises that one and so keeps its
+  // clients.
   const own = shared.others.includes(storage.nodeId) ? storage.nodes().find(one => one.nodeId === storage.nodeId) : null
   const address = addressFor(shared.listener, own?.addresses ?? []) ?? { ...shared, name: shared.listener }
   const host = hostSeen(address, asker.connection.advertised.host)
   return { nodeId: sharedBrokerId, host, port: address.port, rack: null }
 }
 
-/** Nodes of earlier releases do not. */
+/** Whether the node is up and accepts forwarded requests. Nodes of earlier releases do not. */
 export function takesForwarded(storage: Storage, nodeId: NodeId): boolean {
   return storage.nodes().some(node => node.nodeId === nodeId && node.isUp && (node.featureLevel ?? 0) >= forwarding)
 }
 
-/** Whether this node can relay requests for the partition to another one. */
+/** Whether another node leads the partition and accepts forwarded requests. */
 export function isLedElsewhere(storage: Storage, { leader }: PartitionStore): boolean {
   return leader !== storage.nodeId && takesForwarded(storage, leader)
 }
@@ -60,15 +67,15 @@ export function nodesSeenBy(asker: Asker): readonly NodeEndpoint[] {
     .flatMap(node => (node.isUp && hasBrokerRole(node) ? (endpointOf(node, asker) ?? []) : []))
 }
 
-/** One of those; null where the client could not reach it. */
+/** Returns a node's endpoint as this client sees it, or null if the client cannot reach the node. */
 export function nodeSeenBy(asker: Asker, nodeId: NodeId): NodeEndpoint | null {
   const node = asker.parts.storage.nodes().find(each => each.nodeId === nodeId)
   return node?.isUp === true ? (sharedBrokerOf(asker) ?? endpointOf(node, asker)) : null
 }
 
 /**
- * The controller as clients are told it. They send requests there, so it must be a broker: one stands in for a storage node that leads the
- * metadata quorum. Every node accepts those requests.
+ * Returns the controller id to report to clients. They send requests to it, so it must be a broker: if a storage node
+ * leads the metadata quorum, a live broker is reported instead. Every node accepts controller requests.
  */
 export function controllerSeenBy(asker: Asker): NodeId {
   if (sharedListenerOf(asker) !== null) return sharedBrokerId
@@ -79,7 +86,9 @@ export function controllerSeenBy(asker: Asker): NodeId {
   return nodes.find(node => node.isUp && hasBrokerRole(node))?.nodeId ?? (-1 as NodeId)
 }
 
-/** With its real id, also on a shared listener. Null for a node that has no such listener. */
+/**
+ * Returns a node's endpoint with its real id, even on a shared listener. Null if the node lacks the client's listener.
+ */
 export function endpointOf(
   { nodeId, rack: registered, addresses }: ClusterNode,
   { parts, connection }: Asker,

@@ -1,4 +1,7 @@
-/** How many replicas partitions get, and on which nodes: what clients ask for, held against the nodes that there are. */
+/**
+ * Chooses the default replication factor, and validates requested replication factors and replica assignments against
+ * the cluster's nodes.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { hasStorageRole, stayingStorageCount } from '../../cluster/eligibility.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
@@ -6,14 +9,17 @@ import type { BrokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Assignments, Storage } from '../../engine/api/storage.ts'
 
-/** Nobody asked for it: as many as there are nodes, up to this. */
+/** If no default is configured, the replication factor is the number of nodes, up to this value. */
 const factorDefaultMax = 3
 
-/** The nodes that may hold replicas, up or not. */
+/** Number of nodes that may hold replicas, whether or not they are up. */
 export const storageNodeCount = (storage: Pick<Storage, 'nodes'>): number =>
   storage.nodes().filter(hasStorageRole).length
 
-/** Of topics made without one. Nodes that are down count: their copies follow when they are back. Draining ones do not. */
+/**
+ * Returns the replication factor for topics created without one. Nodes that are down count, because their replicas are
+ * created when they return. Draining nodes do not count.
+ */
 export function replicationFactorDefault({
   configs,
   storage,
@@ -27,7 +33,7 @@ export function replicationFactorDefault({
     : Math.min(factorDefaultMax, stayingStorageCount(storage.nodes()))
 }
 
-/** Why there cannot be so many replicas, in Kafka's words; null when there can. */
+/** Validates a replication factor. Returns Kafka's error message, or null if it is valid. */
 export function factorProblem(storage: Storage, factor: number): string | null {
   if (factor < 1) return 'Replication factor must be larger than 0, or -1 to use the default value.'
   const nodes = storageNodeCount(storage)
@@ -37,7 +43,10 @@ export function factorProblem(storage: Storage, factor: number): string | null {
   return `Unable to replicate the partition ${factor} time(s): ${why}`
 }
 
-/** Why an internal topic would not keep so few replicas; null when it would, and for other topics. */
+/**
+ * Returns an error message if the brokers require more replicas for this internal topic. Null if the factor is
+ * sufficient, and for other topics.
+ */
 export function fewReplicasProblem(storage: Storage, name: string, replicationFactor: number): string | null {
   const due = storage.health?.replicasDue({ name, replicationFactor }) ?? 0
   if (due === 0) return null
@@ -45,7 +54,10 @@ export function fewReplicasProblem(storage: Storage, name: string, replicationFa
   return `The brokers keep ${due} replicas of ${name}, by ${config}.replication.factor. A drain lowers that automatically.`
 }
 
-/** What is wrong with the nodes that a partition shall lie on, to go on a sentence; null when nothing is. */
+/**
+ * Validates a partition's replica assignment. Returns the end of an error sentence, such as "is empty.", or null if it
+ * is valid.
+ */
 export function assignmentProblem(storage: Storage, nodeIds: readonly number[]): string | null {
   if (nodeIds.length === 0) return 'is empty.'
   if (new Set(nodeIds).size !== nodeIds.length) return 'names a node twice.'
@@ -58,7 +70,7 @@ export function assignmentProblem(storage: Storage, nodeIds: readonly number[]):
   return unknown.length === 0 ? null : 'names a node that does not exist.'
 }
 
-/** Numbers that were found to be nodes. */
+/** Converts validated broker ids to `Assignments`. */
 export function assignmentsOf(asked: readonly { readonly brokerIds: readonly number[] }[]): Assignments {
   return asked.map(({ brokerIds }) => brokerIds as readonly NodeId[])
 }

@@ -1,6 +1,6 @@
 /**
- * How many requests of each API were answered, how long that took, and with which errors: plain numbers, counted for every
- * request and read by whoever shows them.
+ * Per-API request statistics: counts, latencies and errors. They are plain counters, updated for every request and read
+ * for metrics and displays.
  */
 import { Histogram, latencyBoundsMs } from '../../base/histogram.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -9,16 +9,16 @@ import type { StructNode, TypeNode } from '../../wire/messages/schema.ts'
 
 export interface ApiStats {
   readonly api: string
-  /** From the request's arrival to its answer, with all waits that it asked for. */
+  /** Latency from the request's arrival to its response, including any wait that the request asked for. */
   readonly ms: Histogram
-  /** Errors in answers by Kafka's name: one request may bring one for each of its partitions. */
+  /** Error counts by Kafka error name. One response can add an error for each of its partitions. */
   readonly errors: Map<string, number>
 }
 
 export class RequestStats {
   readonly #byKey = new Map<number, Counted>()
 
-  /** `answer` is null where nothing is answered. */
+  /** Records one request. `answer` is null if it has no response. */
   note(api: Api, answer: unknown, ms: number): void {
     let counted = this.#byKey.get(api.key)
     if (counted === undefined) {
@@ -29,7 +29,7 @@ export class RequestStats {
     if (answer !== null) counted.count(answer, counted.errors)
   }
 
-  /** Of the APIs that were asked for at all, in order of name. */
+  /** Returns the statistics of all APIs that have had requests, sorted by name. */
   all(): readonly ApiStats[] {
     return [...this.#byKey.values()].sort((a, b) => (a.api < b.api ? -1 : 1))
   }
@@ -41,12 +41,15 @@ interface Counted extends ApiStats {
 
 type CountErrors = (value: unknown, into: Map<string, number>) => void
 
-/** Counts the error codes of an answer, found by the message's table: nothing else in it is looked at. */
+/**
+ * Builds a function that counts a response's error codes. It is derived from the message schema, and visits only the
+ * fields that can contain one.
+ */
 function errorsIn(api: Api): CountErrors {
   return countIn(api.response.body) ?? (() => undefined)
 }
 
-/** Null for what has no error code in it. */
+/** Returns null for a type that contains no error code. */
 function countIn(type: TypeNode): CountErrors | null {
   if (type.kind === 'array') {
     const count = countIn(type.element)

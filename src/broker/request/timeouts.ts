@@ -1,19 +1,19 @@
 /** How long a handler may wait, given the timeout that its client stated. */
 import type { RequestContext } from './context.ts'
 
-/** How long a handler may wait that was given `timeoutMs` by its client: never past the request's own deadline. */
+/** Returns the client's `timeoutMs`, capped at the time left until the request's deadline. */
 export function waitMsWithin(context: RequestContext, timeoutMs: number): number {
   const untilDeadlineMs = context.deadlineMs - context.parts.clock.monotonicMs()
   return Math.max(0, Math.min(timeoutMs, untilDeadlineMs))
 }
 
 /**
- * What a change is given, however little its client allows: it is made all the same, takes a sync or two, and a client that is
- * told of a timeout asks for it again. Some clients send 0 for "at once".
+ * Minimum timeout for an admin change, even if the client sets less. The change is made anyway and takes a sync or two,
+ * and a client that gets a timeout would send it again. Some clients send 0 to mean "immediately".
  */
 const changeMsMin = 5_000
 
-/** How long a handler may wait for a change that its client gave `timeoutMs`. */
+/** Returns how long a handler may wait for an admin change, given the client's `timeoutMs`. */
 export function changeMsWithin(context: RequestContext, timeoutMs: number): number {
   return waitMsWithin(context, Math.max(timeoutMs, changeMsMin))
 }

@@ -1,6 +1,6 @@
 /**
- * Makes topics for CreateTopics and for the first mention in Metadata. Two requests for the same new name meet here: the
- * second joins the first, so that each is answered with the topic and not with the other's being underway.
+ * Creates topics for CreateTopics and for automatic creation by Metadata. Concurrent requests for the same name are
+ * merged: the second waits for the first, so that both see the finished topic and not a creation in progress.
  */
 import type { BrokerConfigs } from '../../config/configs.ts'
 import { canCollide, collisionKey, newTopicNameProblem } from '../../config/topic-names.ts'
@@ -19,18 +19,18 @@ export class TopicMaker {
     this.#configs = configs
   }
 
-  /** Makes a topic that must not exist. `onMade` is told of it, also when nobody waits any more. */
+  /** Creates a topic that must not exist yet. `onMade` is called on success, even if the request has timed out. */
   async create(spec: TopicSpec, onMade: OnMade = () => {}): Promise<CreateOutcome> {
     const other = this.#underway.get(spec.name)
     if (other !== undefined && (await other).error === 'NONE') return alreadyExists(spec.name)
     return this.#make(spec, onMade)
   }
 
-  /** The topic of that name, made with the broker's defaults where there is none. */
+  /** Returns the topic, and creates it with the broker's defaults if it does not exist. */
   async ensure(name: string, onMade: OnMade = () => {}): Promise<CreateOutcome> {
     const outcome = await (this.#underway.get(name) ?? this.#make(this.#defaultSpec(name), onMade))
     if (outcome.error !== 'TOPIC_ALREADY_EXISTS') return outcome
-    // Somebody was faster, on this node or another: the topic is what was wanted.
+    // Another request, on any node, created the topic first. That counts as success.
     if (this.#storage.topicByName(name) === undefined) await this.#storage.catchUp()
     const topic = this.#storage.topicByName(name)
     return topic === undefined ? outcome : { error: 'NONE', topic }
@@ -55,7 +55,7 @@ export class TopicMaker {
   }
 }
 
-/** What new topics may be called, given those that exist; for the length of one request. */
+/** Validates new topic names against the existing topics and each other. Use it for one request only. */
 export class NewNames {
   readonly #takenByKey = new Map<string, string>()
 
@@ -63,7 +63,7 @@ export class NewNames {
     for (const { name } of storage.topics()) if (canCollide(name)) this.#takenByKey.set(collisionKey(name), name)
   }
 
-  /** What is wrong with a new topic's name, as a sentence; null when nothing is. The name counts as taken from then on. */
+  /** Validates and reserves a new topic's name. Returns the error message, or null if the name is valid. */
   claim(name: string): string | null {
     const problem = newTopicNameProblem(name)
     if (problem !== null || !canCollide(name)) return problem

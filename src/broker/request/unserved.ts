@@ -1,6 +1,7 @@
 /**
- * Why a request of an API or a version that is not served closes its connection. The client only sees the connection close, as with Kafka,
- * and most report no more than EOF. So the broker's log says who it was and what usually helps.
+ * Builds the errors that close a connection after a request for an unsupported API or version. As with Kafka, the
+ * client only sees the connection close, and most clients report just EOF. The broker's log therefore names the client
+ * and the usual remedy.
  */
 import { peekRope, type Rope } from '../../base/rope.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -24,7 +25,10 @@ export function unservedVersion(frame: Rope, { name, versions: [min, max] }: Api
   return new UnservedRequest(`${what}; ${apiVersion < min ? tooOld : tooNew}`)
 }
 
-/** The client id has the same place and encoding in every request header that has one. */
+/**
+ * Describes the client by its id, which has the same position and encoding in every request header version that has
+ * one.
+ */
 function clientOf(frame: Rope): string {
   const from = requestPrefixBytes + 2
   const length = frame.length < from ? -1 : peekRope(frame, requestPrefixBytes, from).readInt16BE(0)

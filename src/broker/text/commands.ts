@@ -1,11 +1,11 @@
-/** The grammar of the text protocol: a command is a word, mostly a topic, and what is left. */
+/** The grammar of the text protocol. A command is a keyword, usually a topic, and the rest of the line. */
 import { type AccessRule, clusterRule, type OpenRule, topicRule } from '../access/api-permissions.ts'
 import type { Acknowledgement, AcknowledgementType } from '../queues/api.ts'
 
 export type TextCommand =
   | { readonly do: 'register' | 'state'; readonly topic: string }
   | { readonly do: 'put'; readonly topic: string; readonly payload: string }
-  /** Null: the group of everybody who names none. */
+  /** A null `group` means the default group, shared by all clients that name none. */
   | { readonly do: 'get' | 'skip'; readonly topic: string; readonly group: string | null }
   | {
       readonly do: 'fetch'
@@ -23,14 +23,14 @@ export type TextCommand =
       readonly acknowledgement: Acknowledgement
     }
   | { readonly do: 'metrics' | 'help' }
-  /** What is no command, with what is to be said of it. */
+  /** Invalid input, with the error reply to send. */
   | { readonly do: 'refuse'; readonly reply: string }
 
-/** One line, so that it is one in a terminal, too. */
+/** The reply to `HELP`. It is a single line, so that it also reads as one reply in a terminal. */
 export const helpText =
   'OK REGISTER topic | PUT topic text | GET topic [group] | SKIP topic [group] | FETCH topic segment offset [partition] | LATER topic ms text | TAKE topic group [ms] | ACCEPT topic group receipt | REJECT topic group receipt | RENEW topic group receipt | RELEASE topic group receipt [ms] | STATE topic | METRICS | HELP'
 
-/** White space at the end is not part of a command, nor of the text that `PUT` brings. All else stays as it is. */
+/** Parses a command. Trailing whitespace is dropped, also from the text of `PUT`. All other whitespace is preserved. */
 export function parseCommand(text: string): TextCommand {
   const [op, topic, rest] = splitInThree(withoutTrailingSpace(text))
   switch (op) {
@@ -100,13 +100,13 @@ function acknowledgeOf(op: string, topic: string, rest: string): TextCommand {
 export const isQueueCommand = (command: TextCommand): boolean =>
   command.do === 'later' || command.do === 'take' || command.do === 'acknowledge'
 
-/** `GET` and `SKIP` move a cursor that other clients share. */
+/** Whether a command changes state. `GET` and `SKIP` do, because they move a cursor that other clients share. */
 export const isChange = (command: TextCommand): boolean =>
   !['fetch', 'state', 'metrics', 'help', 'refuse'].includes(command.do)
 
 const refuse = (reply: string): TextCommand => ({ do: 'refuse', reply })
 
-/** At the first two spaces; null for what is not there. */
+/** Splits the text at its first two spaces. Missing parts are null. */
 function splitInThree(text: string): readonly [string, string | null, string | null] {
   const first = text.indexOf(' ')
   if (first < 0) return [text, null, null]
@@ -115,7 +115,7 @@ function splitInThree(text: string): readonly [string, string | null, string | n
   return [text.slice(0, first), text.slice(first + 1, second), text.slice(second + 1)]
 }
 
-/** All that Unicode calls white space, which is not quite what `trimEnd` takes for it. */
+/** The code points that Unicode defines as white space, which differ slightly from those that `trimEnd` removes. */
 const whiteSpace: ReadonlySet<number> = new Set([
   ...[0x09, 0x0a, 0x0b, 0x0c, 0x0d, 0x20, 0x85, 0xa0, 0x1680, 0x2028, 0x2029, 0x202f, 0x205f, 0x3000],
   ...Array.from({ length: 11 }, (_, i) => 0x2000 + i),
@@ -127,7 +127,9 @@ function withoutTrailingSpace(text: string): string {
   return text.slice(0, end)
 }
 
-/** What the commands of the text protocol ask; those with a group ask `offsetCommit` besides. */
+/**
+ * The permission that each text command requires. Commands with a group also require the permission of `offsetCommit`.
+ */
 export const textRules = {
   register: topicRule('CREATE'),
   put: topicRule('WRITE'),

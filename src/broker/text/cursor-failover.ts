@@ -1,8 +1,10 @@
 /**
- * How a coordinator's term begins with a cursor: it asks all nodes for what the terms before had come to, commits what was sent and not
- * committed yet, and gives nothing out before that is done. What fails is tried again with the next `GET`.
+ * Takes over a text cursor at the start of a coordinator's term. The new coordinator collects the positions of earlier
+ * terms from all nodes, and commits the records that were sent but not yet committed. It hands out no record before
+ * that. After a failure, the next `GET` tries again.
  *
- * A place holds only if the log of groups still has what that term had committed: else somebody has moved the group since.
+ * An inherited position is valid only if the group's committed offset is still one that the earlier term committed.
+ * Otherwise another client has moved the group since.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -16,16 +18,16 @@ import type { TakeServerParts } from './take-server-deps.ts'
 import type { LeftPlaces } from './uncommitted-positions.ts'
 
 /**
- * A node that is up is waited for so long; what it had not committed is given out again then. It may be cut off from this one alone, and
- * nobody would get anything.
+ * How long to wait for a live node's positions. After that, the records that it had not committed are delivered again.
+ * The node may be partitioned from only this one, and waiting forever would block all clients.
  */
 const answersMsMax = 3_000
-/** One answer may be lost, or its connection break. */
+/** Timeout of one request to a live node. It is retried, because a response can be lost or the connection can break. */
 const answerMs = 1_000
-/** One that is not up may be about to stop, and answer still. */
+/** Timeout for a node that is marked down. It may be shutting down and still able to respond. */
 const goneMs = 300
 const againMs = 20
-/** Members have the group, or the topic is gone: there is no place to be kept. */
+/** Commit errors after which there is no position to keep: the group has members, or the topic was deleted. */
 const notOurs: ReadonlySet<string> = new Set(['UNKNOWN_MEMBER_ID', 'UNKNOWN_TOPIC_OR_PARTITION'])
 
 type Told = Body<(typeof leaveApi)['response']>['places'][number]
@@ -42,7 +44,7 @@ export class TakeOver implements Beginning {
   readonly #topic: Topic
   readonly #term: Term
   readonly #answered = new Set<NodeId>()
-  /** Those who had something. */
+  /** The nodes that returned positions. */
   readonly #told = new Set<NodeId>()
 
   constructor(parts: TakeServerParts, left: LeftPlaces, groupId: string, topic: Topic, term: Term) {
@@ -62,14 +64,20 @@ export class TakeOver implements Beginning {
     return places.length === 0 ? [] : this.#commit(places)
   }
 
-  /** Nobody needs the places any more; and a group may be moved back to where they would hold. */
+  /**
+   * Tells the nodes to discard the inherited positions. They are no longer needed, and would become valid again if the
+   * group were reset to an old offset.
+   */
   begun(): void {
     const { forwarder } = this.#parts
     this.#left.begun(this.#groupId, this.#topic.id, this.#term.epoch)
     for (const nodeId of this.#told) void forwarder.askNode(nodeId, leaveApi, this.#asked(true), answerMs)
   }
 
-  /** What it says is kept here, too: it may be gone when the next term asks. */
+  /**
+   * Requests a node's positions, with retries. They are also stored locally, because that node may be gone when the
+   * next term asks.
+   */
   async #ask(nodeId: NodeId): Promise<void> {
     const { storage, clock, forwarder } = this.#parts
     const isUp = () => storage.nodes().some(node => node.nodeId === nodeId && node.isUp)

@@ -1,6 +1,6 @@
 /**
- * The place of one group in one topic: that of each partition, and which of them has the next turn. Whoever asks waits for
- * those who asked before, so that no record is given to two of them.
+ * A group's cursor in one topic: a position in each partition, and the partition to serve next. Requests are
+ * serialized, so that no record is handed to two clients.
  */
 import { isUtf8 } from 'node:buffer'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
@@ -16,11 +16,11 @@ export class Cursor {
   readonly #parts: CursorParts
   readonly #partitions: PartitionCursor[] = []
   #turn = 0
-  /** Nobody can join the broker's own groups. */
+  /** False once the group is known to have no members, and always for internal groups, which clients cannot join. */
   #mayHaveMembers: boolean
   #before: Promise<unknown> = Promise.resolve()
   #waiting = 0
-  /** The places that it begins with; null before it has begun. */
+  /** The positions inherited from earlier terms, or null until the takeover is complete. */
   #begun: readonly LeftPlace[] | null
   #isOver = false
 
@@ -30,22 +30,22 @@ export class Cursor {
     this.#begun = parts.beginning === undefined ? [] : null
   }
 
-  /** Nothing is lost by forgetting it. */
+  /** Whether the cursor can be dropped without losing state. */
   get isIdle(): boolean {
     return this.#waiting === 0 && this.#partitions.every(({ isIdle }) => isIdle)
   }
 
-  /** Nobody uses it, and what it gave out cannot be committed for now. */
+  /** Whether the cursor is unused, and any uncommitted positions currently cannot be committed. */
   get isStuck(): boolean {
     return this.#waiting === 0 && this.#partitions.every(({ isIdle, isStuck }) => isIdle || isStuck)
   }
 
-  /** The next record's value, where it is text; or passes what comes next, if it is none. */
+  /** Takes the next record. `GET` gets its value if that is text, and `SKIP` skips it if it is not. */
   take(topic: Topic, wanted: Wanted): Promise<Taken> {
     return this.#inTurn(() => this.#take(topic, wanted))
   }
 
-  /** Gives nothing out any more, and waits a while for what is on its way. */
+  /** Stops handing out records, and waits up to `patienceMs` for the outcomes of replies in flight. */
   async #settle(patienceMs: number): Promise<void> {
     this.#isOver = true
     const settled = Promise.all(this.#partitions.map(partition => partition.untilSettled()))
@@ -57,7 +57,7 @@ export class Cursor {
     await Promise.all(this.#partitions.map(partition => partition.close()))
   }
 
-  /** Ends it for another term, which commits where it had come. Whoever is just taking something gets nothing. */
+  /** Ends the cursor and returns its positions, which the next term commits. A take in progress gets no record. */
   async leave(patienceMs: number): Promise<readonly LeftPlace[]> {
     await this.#settle(patienceMs)
     const places = await Promise.all(this.#partitions.map(partition => partition.leave(patienceMs)))
@@ -92,7 +92,7 @@ export class Cursor {
       if (this.#isOver) return { is: 'refused', refusal: movedOn }
       if (head === 'nothing') continue
       if ('error' in head) {
-        // The others are not kept waiting for it.
+        // Move on, so that this partition's error does not block the others.
         this.#turn = index + 1
         return { is: 'refused', refusal: head }
       }
@@ -128,7 +128,10 @@ export class Cursor {
     return null
   }
 
-  /** Where the group is, by its log: it may have been moved by somebody else, or have more partitions by now. */
+  /**
+   * Syncs with the group's committed offsets, which another client may have changed, and adds cursors for new
+   * partitions.
+   */
   async #look({ name, partitions: stores }: Topic): Promise<Refused | null> {
     const { door, groupId } = this.#parts
     const onRefused = () => {

@@ -1,4 +1,4 @@
-/** The cursors of all groups and topics that somebody reads by. Those that nobody has used for long are forgotten. */
+/** The text cursors of all groups and topics in use. At the size limit, the least recently used ones are evicted. */
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -16,11 +16,11 @@ export interface CursorBounds {
 
 const boundsDefault: CursorBounds = { cursorsMax: 10_000, readAheadBytesMax: 16 * 1024 * 1024 }
 
-/** How many are looked at for one that can be forgotten. */
+/** Maximum number of cursors scanned for one to evict. */
 const looksMax = 100
-/** What is on its way to clients has so long to arrive when another term begins; then it counts as not sent. */
+/** When a new term begins, replies in flight have this long to complete. After that they count as not sent. */
 const leaveMsMax = 1_000
-/** How long the last commits may take. */
+/** Timeout of the final commits at shutdown. */
 const closeMsMax = 2_000
 
 interface Held {
@@ -35,9 +35,9 @@ export class Cursors {
   readonly #clock: Clock
   readonly #bounds: CursorBounds
   readonly #readAhead: ReadAhead
-  /** Of terms that are over. */
+  /** The positions left by terms that have ended. */
   readonly left: LeftPlaces
-  /** The one that was used longest ago first. */
+  /** The cursors, least recently used first. */
   readonly #cursors = new Map<string, Held>()
 
   constructor(door: CursorDoor, clock: Clock, bounds: Partial<CursorBounds> = {}) {
@@ -52,7 +52,10 @@ export class Cursors {
     return this.#cursors.size
   }
 
-  /** In a cluster a cursor is one of the coordinator's term: another one has a beginning. */
+  /**
+   * Returns the cursor of a group and topic. In a cluster, a cursor belongs to one coordinator term; a new term gets a
+   * new cursor, which starts with the takeover from `begin`.
+   */
   of(groupId: string, { name, id }: Topic, term = 0, begin?: () => Beginning): Cursor {
     const key = keyOf(groupId, id)
     const known = this.#cursors.get(key)
@@ -66,7 +69,10 @@ export class Cursors {
     return held.cursor
   }
 
-  /** Ends a cursor that belongs to an earlier term, and tells of all places that were left; again, if it is asked again. */
+  /**
+   * Ends the cursor if it belongs to a term before `term`, and returns all positions left by earlier terms. A repeated
+   * call returns them again.
+   */
   leave(groupId: string, topicId: TopicId, term: number): Promise<readonly LeftPlace[]> {
     const key = keyOf(groupId, topicId)
     const known = this.#cursors.get(key)
@@ -77,7 +83,7 @@ export class Cursors {
     return this.left.of(groupId, topicId)
   }
 
-  /** Ends all of which something is not committed. */
+  /** Ends all cursors that have uncommitted positions. */
   leaveOpen(): void {
     for (const [key, held] of this.#cursors) {
       if (held.cursor.isIdle) continue
@@ -91,8 +97,8 @@ export class Cursors {
   }
 
   /**
-   * Resolves when what was sent is committed, or that took too long; what is on its way has so long to be sent. Another node can still ask
-   * for the places.
+   * Resolves when the sent records are committed, or after a timeout. Replies in flight get `patienceMs` to complete.
+   * Another node can still request the positions afterwards.
    */
   async close(patienceMs = 0): Promise<void> {
     const closed = Promise.all([...this.#cursors.values()].map(({ cursor }) => cursor.close(patienceMs)))
@@ -106,8 +112,9 @@ export class Cursors {
   }
 
   /**
-   * Those in use are as many as there are connections at most. Where none of the first is idle, one goes whose commit was
-   * refused: it is tried again without end, and so many must not wait for that. What it gave out is given out again.
+   * Evicts one cursor. At most one cursor per connection is in use, so most are idle. If none of the oldest is idle,
+   * one whose commit keeps failing is evicted, because such cursors would otherwise pile up while they retry forever.
+   * Its uncommitted records are delivered again.
    */
   #forgetOne(): void {
     let stuck: string | null = null

@@ -1,13 +1,14 @@
 /**
- * The place in one partition at which the next `GET` goes on, shared by everybody who reads as one group:
+ * The position in one partition at which the next `GET` continues. All clients that read as the same group share it:
  *
  *     committed ≤ … handed out, not known to be sent … ≤ position ─ ahead ─► end
  *
- * A record is handed out once; it comes back when its reply could not be sent. What is committed never passes a record that
- * was not sent, and follows behind by itself: one commit at a time, of wherever sending has come by then. So a crash may give
- * the last few records out again, and skips none.
+ * Each record is handed out once, and returns to the cursor if its reply could not be sent. The committed offset never
+ * passes an unsent record. It follows in the background, one commit at a time, each up to the latest sent position. A
+ * crash may therefore redeliver the last few records, but skips none.
  *
- * Somebody else may commit for the group, too (a tool that resets it): that is noticed at the next look, and followed.
+ * Another client, such as a reset tool, may also commit for the group. The cursor notices that at its next check of the
+ * committed offset, and moves there.
  */
 import { advance, type Offset, type TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -20,7 +21,7 @@ import type { Refused } from '../gateway/outcomes.ts'
 import type { Marks } from '../gateway/routing.ts'
 import type { AheadHolder, ReadAhead } from './read-ahead.ts'
 
-/** What cursors ask of the broker. */
+/** The gateway methods that cursors use. */
 export type CursorDoor = Pick<Door, 'topic' | 'marksHere' | 'marks' | 'read' | 'committed' | 'commit' | 'joined'>
 
 export interface CursorParts {
@@ -30,77 +31,95 @@ export interface CursorParts {
   readonly groupId: string
   readonly topic: string
   readonly topicId: TopicId
-  /** Comes before the first record is given out, where there may have been others before. */
+  /**
+   * The takeover that runs before the first record is handed out. Set if an earlier coordinator may have had this
+   * cursor.
+   */
   readonly beginning?: Beginning | undefined
 }
 
-/** A record in its turn, or what lies there and cannot be read. */
+/** The next record of a partition, or an unreadable batch at that position. */
 export interface Entry {
   readonly offset: Offset
   readonly next: Offset
   readonly value: Buffer | null
-  /** Why it cannot be read; null where it can. */
+  /** Why the entry cannot be read, or null if it can. */
   readonly damage: string | null
 }
 
 export type Head = Entry | 'nothing' | Refused
 
-/** Where a cursor had come when another node took over. It holds if the log of groups has one of `ours`, and nothing of somebody else. */
+/**
+ * A cursor's position at the time another node took over. It is valid only if the group's committed offset is one of
+ * `ours`, which shows that no other client has committed since.
+ */
 export interface LeftPlace {
   readonly partition: number
-  /** Null: nothing. */
+  /** The committed offsets that the cursor itself found or wrote. A null item means no committed offset. */
   readonly ours: readonly (Offset | null)[]
-  /** All before it was sent. */
+  /** All records before this offset were sent. */
   readonly offset: Offset
-  /** Sent as well, while one before them was not. */
+  /** Offsets of later records that were also sent, although an earlier one was not. */
   readonly sent: readonly Offset[]
 }
 
 export interface Beginning {
-  /** The places to begin with. */
+  /** Performs the takeover, and returns the positions to start from. */
   readonly begin: () => Promise<readonly LeftPlace[] | Refused>
-  /** The cursor has them now. */
+  /** Called once the cursor has adopted those positions. */
   readonly begun: () => void
 }
 
 const readBytesMax = 64 * 1024
 const readRecordsMax = 1000
-/** What surrounds a value in memory, about. */
+/** Estimated memory overhead of a record, in addition to its key and value. */
 const recordOverheadBytes = 200
 const retryMs = 1_000
-/** Of those that were sent before others; beyond that they come again when another node takes over. */
+/**
+ * Maximum number of remembered offsets that were sent but not committed. Records beyond it are delivered again if
+ * another node takes over.
+ */
 const sentMax = 10_000
-/** Refusals of a commit after which it makes no sense to try again: members have the group, or nobody. */
+/** Commit errors that are not worth a retry: the group has members, or the topic was deleted. */
 const notOurs: ReadonlySet<string> = new Set(['UNKNOWN_MEMBER_ID', 'UNKNOWN_TOPIC_OR_PARTITION'])
-/** How often the log may change under one look at it. */
+/** Maximum number of read attempts in one call of `head`, in case the log keeps changing. */
 const looksMax = 100
 
 export class PartitionCursor implements AheadHolder {
   readonly #parts: CursorParts
   readonly #partition: number
-  /** Told when the group's places are not ours to move any more. */
+  /** Called when a commit is refused for good, so that the cursor may no longer move the group's offsets. */
   readonly #onRefused: () => void
   #isPlaced = false
-  /** Counts how often it was placed anew: what was handed out before does not count any more. */
+  /**
+   * A generation number, incremented whenever the cursor is repositioned. Records handed out in an earlier generation
+   * are ignored.
+   */
   #life = 0
   #position = 0 as Offset
   #ahead: readonly KafkaRecord[] = []
   #aheadAt = 0
-  /** Where reading goes on behind `#ahead`. */
+  /** The offset at which reading continues after `#ahead`. */
   #aheadEnd = 0 as Offset
   readonly #outstanding = new Set<Entry>()
-  /** Came back, in order. */
+  /** Entries whose replies were not sent, in offset order. They are handed out again first. */
   readonly #returned: Entry[] = []
-  /** Sent and not committed, perhaps by the coordinator before: passed over where the cursor comes to them. */
+  /** Offsets that were sent but not committed, possibly by the previous coordinator. The cursor skips them. */
   #sent = new Set<Offset>()
-  /** Where it begins; null when it has begun. */
+  /** The position inherited from the previous term, or null once the cursor is positioned. */
   #heritage: LeftPlace | null
-  /** As the last read found the partition, where another node leads it. They hold for what that read brought. */
+  /**
+   * The log start offset and high watermark from the last read, if another node leads the partition. They apply to the
+   * records of that read.
+   */
   #marksRead: Marks | null = null
 
-  /** Where the log of groups has it, as far as that matters. */
+  /** The group's committed offset, as far as this cursor knows. */
   #committed = 0 as Offset
-  /** All that a look into that log may find there and that is of our own doing. */
+  /**
+   * The committed offsets that a check may find and that this cursor itself found or wrote. Any other value comes from
+   * another client.
+   */
   #ours = new Set<Offset | null>()
   #isLooking = false
   #committing: Offset | null = null
@@ -117,17 +136,18 @@ export class PartitionCursor implements AheadHolder {
     this.#heritage = heritage
   }
 
-  /** Nothing is lost by forgetting it. */
+  /** Whether the cursor can be dropped without losing state. */
   get isIdle(): boolean {
     return this.#outstanding.size === 0 && this.#committing === null && this.#target() === this.#committed
   }
 
-  /** The last commit was refused, and nothing that is on its way to a client is lost by forgetting it. */
+  /** Whether the last commit failed and awaits a retry, while no reply is in flight to a client. */
   get isStuck(): boolean {
     return this.#outstanding.size === 0 && this.#committing === null && this.#retry !== null
   }
 
-  // What others committed. `beginLook`, then ask the log of groups, then `endLook` with what it has.
+  // Starts a check for commits by other clients. Call `beginLook`, fetch the group's committed offset, and pass it to
+  // `endLook`.
 
   beginLook(): void {
     this.#isLooking = true
@@ -142,7 +162,7 @@ export class PartitionCursor implements AheadHolder {
     this.#isLooking = false
   }
 
-  /** Where it goes on is looked up again. */
+  /** Discards the position, so that the next check takes it from the committed offset. */
   #lose(): void {
     this.#isPlaced = false
     this.#forget()
@@ -159,7 +179,7 @@ export class PartitionCursor implements AheadHolder {
     this.#heritage = null
   }
 
-  /** What was handed out does not count any more. */
+  /** Forgets all records that were handed out or read ahead. */
   #forget(): void {
     this.#life++
     this.#outstanding.clear()
@@ -168,15 +188,15 @@ export class PartitionCursor implements AheadHolder {
     this.dropAhead()
   }
 
-  // Out of the log.
+  // Reading from the log.
 
-  /** What comes next. Nothing is taken by looking. */
+  /** Returns the next entry without consuming it. */
   async head(of: Topic, store: PartitionStore): Promise<Head> {
     for (let look = 0; look < looksMax; look++) {
       const here = this.#parts.door.marksHere(of, store)
       const marks = here ?? this.#marksRead
       const known = marks === null ? null : this.#knownHead(marks)
-      // Whether there is nothing more, only the leader knows.
+      // Only the leader can be sure that there are no more records, so otherwise read again.
       if (known !== null && (here !== null || known !== 'nothing')) return known
       const from = this.#position
       const { topic, readAhead } = this.#parts
@@ -191,7 +211,7 @@ export class PartitionCursor implements AheadHolder {
       if (!this.#isThere()) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 'the topic was deleted meanwhile' }
       const read = await this.#parts.door.read(ask)
       invariant(this.#position === from, 'one at a time looks ahead')
-      // It was moved while it was read: the next look begins where it is now.
+      // The log's offset range moved during the read. Refresh it and try again.
       if (read.error === 'OFFSET_OUT_OF_RANGE') {
         const ends = here === null ? await this.#parts.door.marks(of, store) : null
         if (ends !== null && 'message' in ends) return ends
@@ -202,7 +222,8 @@ export class PartitionCursor implements AheadHolder {
         return { offset: from, next: read.next, value: null, damage: read.message }
       }
       if (read.error !== 'NONE') return read
-      // It ends where a transaction is open; a position behind that, where somebody has moved it, holds.
+      // This `read_committed` end stops at an open transaction. Keep a position beyond it, which another client may
+      // have committed.
       const highWatermark = Math.max(read.highWatermark, from) as Offset
       this.#marksRead = here === null ? { logStartOffset: read.logStartOffset, highWatermark } : null
       if (read.records.length === 0) {
@@ -218,11 +239,12 @@ export class PartitionCursor implements AheadHolder {
     return { error: 'REQUEST_TIMED_OUT', message: 'the log changes faster than it can be read' }
   }
 
-  /** Null: it has to be read. */
+  /** Returns the next entry if it is known without a read, otherwise null. */
   #knownHead({ logStartOffset, highWatermark }: Marks): Entry | 'nothing' | null {
     while (this.#returned[0] !== undefined && this.#returned[0].offset < logStartOffset) this.#returned.shift()
     if (this.#returned[0] !== undefined) return this.#returned[0]
-    // Deleted before it was read; or lost in a disaster, and there will be others at these offsets.
+    // Below the log start, the records were deleted unread. Above the high watermark, they were lost in a disaster, and
+    // new records will get those offsets.
     if (this.#position < logStartOffset) this.#move(logStartOffset)
     if (this.#position > highWatermark) this.#move(highWatermark)
     for (;;) {
@@ -248,16 +270,16 @@ export class PartitionCursor implements AheadHolder {
   }
 
   #move(to: Offset): void {
-    // There will be others at these offsets.
+    // After a move backwards, new records will get the offsets that were marked as sent.
     if (to < this.#position) this.#sent.clear()
     this.#position = to
     this.dropAhead()
     this.#commitSoon()
   }
 
-  // To a client.
+  // Handing out to a client.
 
-  /** Takes the entry that was looked at. To be called back once with what became of the reply. */
+  /** Consumes the entry that `head` returned. Call the returned function once, with whether the reply was sent. */
   handOut(entry: Entry): (isSent: boolean) => void {
     if (this.#returned[0] === entry) this.#returned.shift()
     else this.#pass(entry)
@@ -280,9 +302,9 @@ export class PartitionCursor implements AheadHolder {
     if (this.#aheadAt === this.#ahead.length) this.dropAhead()
   }
 
-  // Into the log of groups.
+  // Committing the group's offset.
 
-  /** Behind everything that was sent. */
+  /** Returns the offset to commit: all records before it were sent. */
   #target(): Offset {
     let target = Math.min(this.#position, this.#returned[0]?.offset ?? this.#position)
     for (const { offset } of this.#outstanding) target = Math.min(target, offset)
@@ -294,7 +316,7 @@ export class PartitionCursor implements AheadHolder {
     if (this.#isPlaced && this.#target() !== this.#committed) this.#commits = this.#commitOn()
   }
 
-  /** What is sent while a commit is under way goes into the next. */
+  /** Commits until the committed offset reaches the target. Records sent during one commit go into the next. */
   async #commitOn(): Promise<void> {
     while (this.#isPlaced && !this.#hasLeft && this.#target() !== this.#committed) {
       const target = this.#target()
@@ -326,14 +348,14 @@ export class PartitionCursor implements AheadHolder {
       const isLost = notOurs.has(error)
       return isLost ? 'not ours' : 'again'
     } catch {
-      // The process is about to stop, and whoever stops it has been told why.
+      // The gateway throws only fatal errors, and has already reported this one. The process is about to stop.
       return 'again'
     }
   }
 
   /**
-   * Whether the topic of that name is still the one that this is about: another has records and offsets of its own. Nothing
-   * comes between this look and a call of the door that is made with it.
+   * Whether the topic name still refers to the same topic id; a recreated topic has different records and offsets.
+   * Callers use the gateway right after this check, with no `await` in between.
    */
   #isThere(): boolean {
     const found = this.#parts.door.topic(this.#parts.topic)
@@ -348,7 +370,7 @@ export class PartitionCursor implements AheadHolder {
     })
   }
 
-  /** Resolves when it is known of all that was handed out what became of it. */
+  /** Resolves when the outcomes of all replies in flight are known. */
   untilSettled(): Promise<void> {
     if (this.#outstanding.size === 0) return Promise.resolve()
     this.#settling ??= Promise.withResolvers()
@@ -356,8 +378,8 @@ export class PartitionCursor implements AheadHolder {
   }
 
   /**
-   * Ends it without another commit; null where it had no place yet. One that is under way is waited for: it must not come behind those
-   * of the next coordinator.
+   * Ends the cursor without another commit, and returns its position, or null if it has none yet. It waits for a commit
+   * in progress, which must not land after the next coordinator's commits.
    */
   async leave(waitMs: number): Promise<LeftPlace | null> {
     this.#hasLeft = true
@@ -366,7 +388,7 @@ export class PartitionCursor implements AheadHolder {
     if (!this.#isPlaced) return this.#heritage
     const offset = this.#target()
     const sent = [...this.#sent].filter(each => each >= offset)
-    // The next coordinator may commit it and go, too.
+    // Include `offset` in `ours`, because the next coordinator may commit it and then fail too.
     return { partition: this.#partition, ours: [...this.#ours, offset], offset, sent }
   }
 

@@ -8,7 +8,10 @@ type CommandOf<Verb> = Extract<TextCommand, { readonly do: Verb }>
 
 export type QueueReply = { readonly text: string; readonly settled?: (isSent: boolean) => void } | Refused
 
-/** A longer wait is cut short: the user's ACLs are checked again with the next command. */
+/**
+ * Maximum wait of a `TAKE`. Longer waits are cut short, so that the user's ACLs are checked again with the next
+ * command.
+ */
 const waitMsMax = 30_000
 const ok = { text: 'OK' }
 
@@ -26,7 +29,8 @@ export async function take(gateway: Door, command: CommandOf<'take'>, signal: Ab
   if (value !== null && isUtf8(value)) {
     return { text: `OK ${receipt} ${deliveryCount} ${value}`, settled: isSent => isSent || taken.giveBack() }
   }
-  // A failed delivery: another client may be able to read it, and otherwise it is dead in the end.
+  // Release the record as a failed delivery. Another client may be able to read it; otherwise it eventually becomes
+  // dead.
   await gateway.queues.acknowledge(groupId, topic, [{ receipt, type: 'release' }])
   return { text: 'ERR value is not text' }
 }

@@ -1,7 +1,10 @@
-/** One bound on what all cursors have read and not handed out yet: beyond it the one that was filled longest ago is emptied. */
+/**
+ * A shared memory limit on the records that all cursors have read ahead. Above the limit, the buffer that was filled
+ * longest ago is dropped.
+ */
 
 export interface AheadHolder {
-  /** It will be read again. */
+  /** Drops the records that were read ahead. They will be read again. */
   dropAhead(): void
 }
 
@@ -18,7 +21,7 @@ export class ReadAhead {
     return this.#bytes
   }
 
-  /** What was just read stays, however large it is. */
+  /** Accounts for a holder's new buffer and evicts older ones. The new buffer is kept however large it is. */
   hold(holder: AheadHolder, bytes: number): void {
     this.release(holder)
     this.#held.set(holder, bytes)

@@ -1,33 +1,39 @@
-/** What `STATE` and `METRICS` tell: Walrus' keys first, with what they mean there, then our own. All of it is known, or null. */
+/**
+ * Builds the replies of `STATE` and `METRICS`. The keys of Walrus, whose text protocol tidelog implements, come first
+ * with their original meaning, followed by tidelog's own keys. A value that is not known is null.
+ */
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import type { RaftStatus } from '../../cluster/raft-status.ts'
 import type { SegmentFacts } from '../../engine/api/storage.ts'
 import type { PartitionView } from '../gateway/leader-offsets.ts'
 import type { Voter } from '../gateway/routing.ts'
 
-/** Told of a topic besides Walrus' keys; of larger ones the first partitions, and the newest segments of each. */
+/**
+ * Limits on tidelog's own keys in `STATE`: the first `partitionsMax` partitions, and the newest `segmentsMax` segments
+ * of each.
+ */
 export const partitionsMax = 100
 const segmentsMax = 100
 
 export interface NodeFacts {
   readonly nodeId: NodeId
-  /** Where this door is reached. */
+  /** The address of this node's text listener. */
   readonly address: string
   readonly clusterId: string
   readonly topics: number
   readonly partitions: number
   readonly nowMs: number
-  /** As Raft's leader knows them; null where it does not say. */
+  /** The voters as the Raft leader knows them, or null if it does not respond. */
   readonly voters: readonly Voter[] | null
   readonly addressOf: (nodeId: NodeId) => string | null
 }
 
-/** The chain as it is numbered here: from 1, beginning with the oldest that can be read. */
+/** Returns the segments that the text protocol numbers, from 1, starting with the oldest readable one. */
 export function chainOf(partition: PartitionView): readonly SegmentFacts[] {
   return partition.segments().filter(({ state }) => state !== 'deleting')
 }
 
-/** Of the first partitions of a topic, and how many there are in all. */
+/** Builds the `STATE` reply from a topic's first partitions. `count` is its total number of partitions. */
 export function stateOf(partitions: readonly PartitionView[], count: number): object {
   const first = partitions[0] as PartitionView
   const chain = chainOf(first)
@@ -73,7 +79,7 @@ export function metricsOf(raft: RaftStatus, node: NodeFacts): object {
   const leads = role === 'leader' && leader === node.nodeId
   const followers = (node.voters ?? []).filter(({ nodeId }) => nodeId !== node.nodeId)
   const isHeard = followers.every(({ lastFetchMs }) => lastFetchMs >= 0)
-  // Who leads a group of one has its quorum at every moment, and nobody to hear from.
+  // The leader of a single-node quorum has no followers, so its last quorum acknowledgement is always now.
   const ackedMs = leads && isHeard ? quorumAckedMs(followers, node.nowMs) : null
   const logId = (index: LogIndex) => logIdOf(raft, index)
   const nodes = membership.map(({ nodeId }) => [
@@ -109,7 +115,9 @@ export function metricsOf(raft: RaftStatus, node: NodeFacts): object {
   }
 }
 
-/** When a majority had answered the leader last, which is there itself at every moment. */
+/**
+ * Returns the last time at which a majority had responded to the leader. The leader counts itself as responding now.
+ */
 function quorumAckedMs(followers: readonly Voter[], nowMs: number): number {
   const times = [nowMs, ...followers.map(({ lastFetchMs }) => lastFetchMs)].sort((a, b) => b - a)
   return times[Math.floor(times.length / 2)] ?? nowMs
@@ -130,7 +138,7 @@ const roleNames = {
 function logIdOf(raft: RaftStatus, index: LogIndex) {
   const places = [raft.snapshot, raft.purged].filter(place => place !== null)
   const term = raft.termOf(index) ?? places.find(place => place.index === index)?.term ?? null
-  // Of a group of one there has been no other leader in any term.
+  // In a single-node quorum, that node was the leader in every term.
   const [only] = raft.membership
   const isAlone = raft.membership.length === 1
   const leader = isAlone ? (only?.nodeId ?? null) : term === raft.term ? raft.leader : null

@@ -6,7 +6,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { CursorDoor } from './partition-cursor.ts'
 
 export interface TakeServerParts {
-  /** Its groups are those of this node: what is asked of another is refused. */
+  /** A gateway limited to the groups that this node coordinates. Calls for other groups are refused. */
   readonly door: CursorDoor
   readonly storage: Storage
   readonly clock: Clock

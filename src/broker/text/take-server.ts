@@ -1,12 +1,13 @@
 /**
- * The cursors of the groups that this node coordinates, for the text doors of all nodes. One node at a time has a group's cursors,
- * so no record is given to two who ask at different nodes.
+ * Holds the text cursors of the groups that this node coordinates, and serves the text listeners of all nodes. Only one
+ * node at a time has a group's cursors, so clients at different nodes never get the same record.
  *
- * What was given out is held until the door says what became of the reply. A door that is gone, or silent for too long, did not send
- * it: the record comes back, and somebody else gets it.
+ * A record that was handed out is held until the requesting node reports whether its reply was sent. If that node is
+ * gone or silent for too long, the reply counts as not sent, and the record goes to another client.
  *
- * A cursor is one of a coordinator's term. The next term begins with where the one before had come (`cursor-failover.ts`): what was sent is
- * not given out again. Only what a node had that died comes twice.
+ * A cursor belongs to one coordinator term. The next term continues from the previous term's positions
+ * (`cursor-failover.ts`), so sent records are not delivered again. Duplicates occur only for the uncommitted positions
+ * of a node that died.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Timer } from '../../io/clock.ts'
@@ -29,25 +30,31 @@ interface Take {
   readonly asked: Asked
   readonly beganMs: number
   answer: Promise<Answer> | null
-  /** Null before there is an answer. */
+  /** The cursor's callback for the reply's outcome. Null until a record has been handed out. */
   settled: ((isSent: boolean) => void) | null
-  /** What became of the reply; null until it is known. */
+  /** Whether the reply was sent to the client; null until that is known. */
   isSent: boolean | null
 }
 
-/** As many as there are connections to all doors, at most; beyond that it is refused. */
+/** Maximum number of open takes; more are refused. There is at most one per text connection in the cluster. */
 const takesMax = 100_000
-/** Longer than a client may take to read a reply before its connection is closed. */
+/**
+ * How long a record is held without a report. It exceeds the time that a client may take to read a reply before its
+ * connection is closed.
+ */
 const heldMsMax = 60_000
 const sweepMs = 1_000
-/** What is on its way when this node hands its groups over has so long to arrive. */
+/** When this node hands its groups over, replies in flight have this long to complete. */
 const closeMsMax = 500
 
 export class TakeServer {
   readonly #parts: TakeServerParts
   readonly #cursors: Cursors
   readonly #takes = new Map<string, Take>()
-  /** Of partitions of the log of groups, the term of the coordinator that asked for what this node had. */
+  /**
+   * By partition of the offsets topic, the term of the newest coordinator that has requested this node's positions.
+   * This node serves no earlier term.
+   */
   readonly #left = new Map<number, number>()
   /** Nodes that were not up at the last sweep. */
   #gone: ReadonlySet<NodeId> = new Set()
@@ -90,7 +97,7 @@ export class TakeServer {
     ]
   }
 
-  /** Gives nothing out any more, and commits what was sent: the next coordinator goes on behind it. */
+  /** Stops handing out records and commits the sent ones, so that the next coordinator continues after them. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -101,13 +108,16 @@ export class TakeServer {
     this.#sweeper?.cancel()
   }
 
-  /** Those of which something was sent after that, or could not be committed: whoever coordinates them now has to ask this node. */
+  /**
+   * Returns the cursors that still have uncommitted positions after `close`. Their new coordinators must fetch those
+   * from this node.
+   */
   waiting(): readonly Left[] {
     this.#cursors.leaveOpen()
     return this.#cursors.left.waiting()
   }
 
-  /** Asked again for the same, it gives the same answer. */
+  /** Handles a take. It is idempotent: a repeated request gets the same response. */
   #take(asked: Asked): Promise<Answer> {
     const key = keyOf(asked)
     const known = this.#takes.get(key)?.answer
@@ -148,12 +158,12 @@ export class TakeServer {
     const cursor = this.#cursors.of(groupId, topic, epoch, begin)
     const taken = await cursor.take(topic, wantedKinds[wanted] ?? 'text')
     if (!('settled' in taken) || this.#currentTerm(groupId)?.epoch === epoch) return taken
-    // Another node has the group by now, and may give out the same.
+    // Another node coordinates the group by now and may hand out the same record, so take it back.
     taken.settled(false)
     return { is: 'refused', refusal: movedOn }
   }
 
-  /** In which this node coordinates the group; null when it does not, or cannot be sure of it. */
+  /** Returns the term in which this node coordinates the group. Null if it does not, or cannot be sure that it does. */
   #currentTerm(groupId: string): Term | null {
     const { groups, storage } = this.#parts
     const term = groups.termOf(groupId)
@@ -188,7 +198,8 @@ export class TakeServer {
   #sweepLater(): Timer {
     const { clock, storage } = this.#parts
     return clock.setTimer(sweepMs, () => {
-      // One that stops in order has its last words still to say.
+      // A node counts as down only after two sweeps, because one that shuts down gracefully may still send its final
+      // reports.
       const before = this.#gone
       const nodes = storage.nodes()
       this.#gone = new Set(nodes.flatMap(({ nodeId, isUp }) => (isUp ? [] : [nodeId])))

@@ -1,6 +1,6 @@
 /**
- * What the commands of the text protocol do, over the same door as everybody who does not speak Kafka's protocol. It knows
- * nothing of sockets: a command goes in, a reply comes out, and whoever sends it says whether it went out.
+ * Executes the commands of the text protocol through the gateway, like every other non-Kafka protocol. It knows nothing
+ * of sockets: it takes a command and returns a reply, and the caller reports whether the reply was sent.
  */
 import { isUtf8 } from 'node:buffer'
 import type { NodeId, Offset } from '../../base/ids.ts'
@@ -20,28 +20,31 @@ import { acknowledge, later, type QueueReply, take } from './queue-commands.ts'
 import { chainOf, metricsOf, partitionsMax, stateOf } from './status-replies.ts'
 
 export interface TextDoorParts {
-  /** The cursors', which are everybody's: it is asked for nobody who may not. */
+  /**
+   * The gateway for the cursors, which all clients share. Each client is authorized before a cursor is used on its
+   * behalf.
+   */
   readonly door: Door
   readonly clock: Clock
   readonly nodeId: NodeId
   readonly clusterId: string
   readonly raft: () => RaftStatus
-  /** Where this door is reached, `host:port`. */
+  /** Returns the `host:port` of this node's text listener. */
   readonly address: () => string
   readonly bounds?: Partial<CursorBounds>
 }
 
 export interface TextReply {
   readonly text: string
-  /** Where replies are lines, in the place of `text`. */
+  /** A single-line form that replaces `text` on connections with line-based replies. */
   readonly line?: string
-  /** To be called once with what became of the reply. */
+  /** Call once, with whether the reply was sent. */
   readonly settled?: (isSent: boolean) => void
 }
 
-/** As long as a topic's name may be. */
+/** Maximum length of a group name, the same as for topic names. */
 const groupNameMax = 249
-/** How long a topic that somebody else makes may take to be there. */
+/** Poll interval and limit for waiting on a topic that another client is creating. */
 const registerPollMs = 10
 const registerPollsMax = 200
 
@@ -61,16 +64,18 @@ export class TextDoor {
   }
 
   /**
-   * A `PUT` has its place in the topic when this returns; so those of one client may be under way side by side. Everything else
-   * waits for what its client asked before. `client` is the broker as the client may use it. `signal` ends the wait of a `TAKE`.
+   * Executes a command. A `PUT` takes its place in the topic's order during this call, so one client's `PUT`s may run
+   * concurrently. For any other command, the caller must first wait for the client's earlier commands. `client` is the
+   * gateway with the client's ACLs and quotas. `signal` ends the wait of a `TAKE`.
    */
   async run(command: TextCommand, client = this.#parts.door, signal: AbortSignal = never): Promise<TextReply> {
     const bytes = 'payload' in command ? 'producer_byte_rate' : 'consumer_byte_rate'
-    // A lock must not run out while its acknowledgement waits for the bytes that were taken.
+    // Acknowledgements are exempt from the byte quota, so that a lock does not expire while the client is throttled for
+    // the bytes that it took.
     const quiet = client.quiet(command.do === 'acknowledge' ? ['request_percentage'] : ['request_percentage', bytes])
     if (quiet !== null) await quiet
     const reply = await client.timed(() => this.#run(command, client, signal))
-    // The queue charges for what it delivers.
+    // `TAKE` is not charged here, because the queue charges for the records that it delivers.
     if (command.do !== 'take') client.charge(bytes, 'payload' in command ? command.payload.length : reply.text.length)
     return reply
   }
@@ -105,7 +110,7 @@ export class TextDoor {
     }
   }
 
-  /** Commits what has been sent. */
+  /** Commits the positions of the records that have been sent. */
   close(): Promise<void> {
     return this.#cursors.close()
   }
@@ -133,7 +138,7 @@ export class TextDoor {
   async #register(door: Door, name: string): Promise<TextReply> {
     if (newTopicNameProblem(name) !== null) return noName
     if (door.topic(name).error === 'NONE') return ok
-    // Others may not be allowed what one of them is.
+    // Share a creation in progress only within one principal, because other principals may have different permissions.
     const key = `${name} ${door.principal()}`
     const making = this.#registering.get(key) ?? this.#makeTopic(door, name)
     this.#registering.set(key, making)
@@ -162,7 +167,7 @@ export class TextDoor {
     if (group !== null && (group === '' || group.length > groupNameMax)) {
       return Promise.resolve({ text: 'ERR invalid group name' })
     }
-    // Reading what groups commit would be a commit, too.
+    // This also refuses internal topics: reading the offsets topic would itself commit to it.
     if (newTopicNameProblem(name) !== null) return Promise.resolve(noName)
     return withTopic(client, name, async topic => {
       const groupId = group ?? textGroupId
@@ -249,7 +254,7 @@ function takenReply(taken: Taken, topic: string): TextReply {
   }
 }
 
-/** Of one line, whatever is in it. */
+/** Converts a refusal to an `ERR` reply, which is always sent as one line. */
 function errorOf({ error, message }: Refused, topic: string): TextReply {
   if (error === 'UNKNOWN_TOPIC_OR_PARTITION') return { text: `ERR unknown topic ${topic}` }
   return { text: `ERR ${message}` }

@@ -1,12 +1,13 @@
 /**
- * What cursors had come to when their coordinator's term ended. It is kept until a later term has begun with it: terms may follow each
- * other faster than anybody begins, and whoever asked may not have got the answer.
+ * Keeps the cursors' uncommitted positions after their coordinator's term has ended. They are kept until a later term
+ * confirms that it has taken them over, because terms may change faster than a takeover completes, and a response may
+ * be lost.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { LeftPlace } from './partition-cursor.ts'
 
-/** A cursor. */
+/** The positions that one term's cursor left behind. */
 export interface Left {
   readonly groupId: string
   readonly topicId: TopicId
@@ -15,15 +16,18 @@ export interface Left {
   readonly places: Promise<readonly LeftPlace[]>
 }
 
-/** Nobody begins with what is older: the group was moved since, or nobody reads by it. */
+/** How long positions are kept. Older ones are useless: the group has been moved since, or no client reads with it. */
 const keptMsMax = 60_000
-/** Groups and topics, and terms of one; beyond that the oldest go, and what they had not committed is given out again. */
+/**
+ * Limits on the number of cursors, and of terms per cursor. Beyond them the oldest are dropped, and their uncommitted
+ * records are delivered again.
+ */
 const cursorsMax = 10_000
 const termsMax = 20
 
 export class LeftPlaces {
   readonly #clock: Clock
-  /** The one that was left last is the last. */
+  /** By group and topic, the most recently added last. */
   readonly #left = new Map<string, readonly Left[]>()
 
   constructor(clock: Clock) {
@@ -45,12 +49,12 @@ export class LeftPlaces {
     return (await Promise.all(this.#of(keyOf(groupId, topicId)).map(({ places }) => places))).flat()
   }
 
-  /** Those that no later term has begun with, the last place of each. */
+  /** Returns the latest entry of each cursor that no later term has taken over. */
   waiting(): readonly Left[] {
     return [...this.#left.keys()].flatMap(key => this.#of(key).slice(-1))
   }
 
-  /** That term has begun, with all that those before it had left. */
+  /** Records that `term` has taken over, and drops the positions of all earlier terms. */
   begun(groupId: string, topicId: TopicId, term: number): void {
     const key = keyOf(groupId, topicId)
     const later = this.#of(key).filter(left => left.term >= term)

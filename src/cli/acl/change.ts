@@ -1,4 +1,6 @@
-/** `acl ls`, `acl add`, `acl rm`. What would be removed is shown first, and removed with `--yes`. */
+/**
+ * Implements `acl ls`, `acl add` and `acl rm`. `acl rm` lists the matching ACLs, and removes them only with `--yes`.
+ */
 import type * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import {
@@ -70,7 +72,7 @@ export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }
   })
 }
 
-/** Under the names that requests have. */
+/** Converts an ACL to the field names of Kafka's requests. */
 function asSent({ patternType: resourcePatternType, permission: permissionType, ...acl }: Acl) {
   return { ...acl, resourcePatternType, permissionType }
 }
@@ -135,7 +137,7 @@ function nameOf(table: Readonly<Record<string, number>>, number: number): string
   return name === undefined ? String(number) : written(name)
 }
 
-/** As numbers. */
+/** Parses a comma-separated list of operation names into Kafka's codes. */
 function numbersOf(words: string): number[] {
   return words.split(',').map(word => {
     const number = operationOf(word)

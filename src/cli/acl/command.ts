@@ -1,4 +1,4 @@
-/** `tidelog acl`: what can be said to it. What each word does is in `change.ts`. */
+/** Defines the subcommands and options of `tidelog acl`. `change.ts` implements them. */
 import type { Command } from 'commander'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
 

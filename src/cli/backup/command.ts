@@ -1,4 +1,4 @@
-/** `tidelog backup`: what can be said to it; `run.ts` does it. */
+/** Defines the options of `tidelog backup`. `run.ts` implements it. */
 import type { Command } from 'commander'
 import { brokersOption, outputOption, verb } from '../terminal/options.ts'
 import { wholeNumber } from '../terminal/values.ts'

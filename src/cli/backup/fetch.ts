@@ -1,4 +1,7 @@
-/** Fetches the files of a backup from the broker, many small ones with each question. Each piece is checked as it comes. */
+/**
+ * Downloads a backup's files from the broker, many small ones per request. Each piece's checksum is verified on
+ * arrival.
+ */
 import * as fs from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
@@ -10,23 +13,26 @@ import type { Asking } from '../client/broker-ask.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { StoredFile } from './folder.ts'
 
-/** The broker does not have the files of this moment any more; those of another can be asked for. */
+/** The broker no longer has the files of this point in time. The command can start a new backup at a later one. */
 export class MomentLost extends Error {
   override readonly name = 'MomentLost'
 }
 
 export interface Fetched {
   readonly path: string
-  /** Its place in the broker's list. */
+  /** The file's index in the broker's list. */
   readonly file: number
-  /** Where it is written. */
+  /** The local path to write to. */
   readonly target: string
-  /** Null for as long as it is. */
+  /** The length to pad the file to with zeros, or null to keep the downloaded length. */
   readonly bytes: number | null
-  /** What is there already, of the backup before. */
+  /** Number of bytes already present locally, initially from the previous backup. `checksum` covers them. */
   position: number
   checksum: number
-  /** Whether the broker's file begins like that is asked with the first piece. */
+  /**
+   * True once the broker has confirmed that its file starts with those bytes, which the request for the first piece
+   * checks.
+   */
   isProven: boolean
 }
 
@@ -35,7 +41,7 @@ export interface FetchParts {
   readonly backup: number
   readonly signal: AbortSignal
   readonly onBytes: (count: number) => void
-  /** It is on stable storage. */
+  /** Called when a file is complete and synced. */
   readonly onFile: (file: StoredFile) => Promise<void>
 }
 
@@ -58,7 +64,7 @@ export async function fetchFiles(files: readonly Fetched[], parts: FetchParts): 
         }
         open ??= await openTarget(file.target)
         if (piece.position !== file.position) Object.assign(file, { position: piece.position, checksum: 0 })
-        // What an earlier attempt left behind it counts for nothing.
+        // Discard any bytes that an earlier attempt left after this position.
         if (!file.isProven) await open.truncate(file.position)
         file.isProven = true
         await writeSynced(open, bytes, file.position)
@@ -100,12 +106,15 @@ async function openTarget(path: string): Promise<fs.FileHandle> {
   return await fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644)
 }
 
-/** Piece by piece: a sync of a whole file would hold up a broker on the same disk, which answers the slower the longer this takes. */
+/**
+ * Writes and syncs piece by piece. One sync of a whole file would stall a broker on the same disk. The broker also
+ * paces its responses by how long this takes.
+ */
 async function writeSynced(file: fs.FileHandle, bytes: Buffer, position: number): Promise<void> {
   for (let at = 0; at < bytes.length; ) {
     const { bytesWritten } = await file.write(bytes, at, Math.min(pieceBytes, bytes.length - at), position + at)
     at += bytesWritten
-    // What is left over is little, and synced with the end of the file.
+    // A final short piece is synced when the file is complete.
     if (bytesWritten === pieceBytes) await file.datasync()
   }
 }

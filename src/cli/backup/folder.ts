@@ -1,7 +1,7 @@
 /**
- * A folder of backups: one folder for each moment, which is a data directory or has the objects of a store, with the list `backup.json` of what is in it. What a backup
- * shares with the one before are the same files (hard links): they never change. The one that is being made is called `unfinished`
- * until all of it is on stable storage.
+ * A directory of backups. Each backup is a subdirectory that is either a data directory or a copy of an object store,
+ * with a manifest `backup.json` of its files. Immutable files that a backup shares with the previous one are hard
+ * links. The backup in progress is named `unfinished` until all of it is synced.
  */
 import * as fs from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -11,14 +11,14 @@ import { CliError } from '../terminal/failure.ts'
 
 export interface StoredFile {
   readonly path: string
-  /** How long it is; behind `end` are only zeros. */
+  /** The file's length. The bytes after `end` are zeros. */
   readonly bytes: number
   readonly end: number
   /** CRC-32C up to `end`. */
   readonly checksum: number
-  /** It never changes any more. */
+  /** True if the file is immutable. */
   readonly isFinal: boolean
-  /** Of an object, as its store listed it. */
+  /** For an object, its modification time as the store listed it. */
   readonly changedMs?: number
 }
 
@@ -28,7 +28,7 @@ export interface Manifest {
   readonly takenAtMs: number
   readonly clusterId: string
   readonly nodeId: number
-  /** That the cluster had, this one among them. */
+  /** Number of nodes in the cluster, including this one. */
   readonly nodes: number
   readonly hasDisklessTopics?: boolean
   readonly store?: { readonly newestEra: number; readonly isStateless: boolean; readonly lacksVolumes: boolean }
@@ -51,19 +51,19 @@ export const disklessNote =
   'a backup has no records of diskless topics; after the loss of all disks, tidelog start --store URL --restore brings them back, and a start from the backup does not; tidelog backup --store URL copies them'
 
 const manifestName = 'backup.json'
-/** Lines of what an unfinished backup has for good. */
+/** Lists the files that an unfinished backup has completed, one per line. */
 const progressName = 'backup.part'
 const unfinishedName = 'unfinished'
 const nameOfMoment = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ(\.\d+)?$/
 
-/** Whether a path of the broker's may be written below a backup. */
+/** Whether a path from the broker is a valid data file name, and so is safe to write under a backup. */
 export function isBackupPath(path: string): boolean {
   return /^(identity|metadata|checkpoint\.\d+|journal\/\d+\.journal|topics\/[0-9a-f]{32}-\d+\/\d{20}\.\d+\.(log|seal))$/.test(
     path,
   )
 }
 
-/** Finished backups, the oldest first. */
+/** Returns the names of the finished backups, oldest first. */
 export async function backupsIn(folder: string): Promise<string[]> {
   const names = await fs.readdir(folder).catch(error => {
     if (systemCode(error) === 'ENOENT') return []
@@ -73,7 +73,7 @@ export async function backupsIn(folder: string): Promise<string[]> {
   return names.filter(name => nameOfMoment.test(name)).sort((a, b) => (order(a) < order(b) ? -1 : 1))
 }
 
-/** A backup by its own folder, or the newest of a folder of backups. */
+/** Returns the backup at `folder`, or the newest one if `folder` is a directory of backups. */
 export async function findBackup(folder: string): Promise<Stored> {
   const own = await readManifest(folder)
   if (own !== null) return { path: folder, manifest: own }
@@ -98,11 +98,11 @@ async function readManifest(folder: string): Promise<Manifest | null> {
   )
 }
 
-/** The backup that is being made. */
+/** The backup in progress. */
 export class Unfinished {
   readonly #folder: string
   readonly path: string
-  /** What an attempt before this one has for good, by path. */
+  /** The immutable files that this or an earlier attempt has completed, by path. */
   readonly has = new Map<string, StoredFile>()
 
   private constructor(folder: string) {
@@ -125,14 +125,17 @@ export class Unfinished {
     return join(this.path, path)
   }
 
-  /** It need not be copied again, whatever becomes of this attempt. */
+  /** Records a completed immutable file, so that a later attempt need not copy it again. */
   async note(file: StoredFile): Promise<void> {
     if (!file.isFinal) return
     this.has.set(file.path, file)
     await fs.appendFile(join(this.path, progressName), `${JSON.stringify(file)}\n`)
   }
 
-  /** All is there, and gets its name. Files that belong to no backup any more go. */
+  /**
+   * Completes the backup: removes leftover files that the manifest does not list, writes the manifest and gives the
+   * directory its final name.
+   */
   async finish(manifest: Manifest): Promise<string> {
     await fs.rm(join(this.path, progressName), { force: true })
     const wanted = new Set([manifestName, ...manifest.files.map(({ path }) => path)])
@@ -163,30 +166,30 @@ export class Unfinished {
   }
 }
 
-/** The innermost first. */
+/** Syncs the directories, innermost first. */
 export async function syncFolders(folders: ReadonlySet<string>): Promise<void> {
   for (const folder of [...folders].sort((a, b) => b.length - a.length)) await syncFolder(folder)
 }
 
-/** Removes the oldest, so that `count` are left. */
+/** Removes the oldest backups until `count` are left, and returns their names. */
 export async function keepNewest(folder: string, count: number): Promise<string[]> {
   const old = (await backupsIn(folder)).slice(0, -count)
   for (const name of old) {
-    // Without its list it is no backup any more, however far this comes.
+    // Remove the manifest first, so that a partly deleted directory does not count as a backup.
     await fs.rm(join(folder, name, manifestName), { force: true })
     await fs.rm(join(folder, name), { recursive: true, force: true })
   }
   return old
 }
 
-/** The same file under another name, or a copy where the file system has no such names. */
+/** Creates a hard link, or a copy if the file system does not support links. */
 export async function linkOrCopy(from: string, to: string): Promise<void> {
   await fs.mkdir(dirname(to), { recursive: true })
   await fs.rm(to, { force: true })
   await fs.link(from, to).catch(() => copy(from, to))
 }
 
-/** Shares the bytes where the file system can. */
+/** Copies a file, as a reflink if the file system supports that. */
 export async function copy(from: string, to: string): Promise<void> {
   await fs.mkdir(dirname(to), { recursive: true })
   await fs.rm(to, { force: true })

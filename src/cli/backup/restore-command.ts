@@ -1,4 +1,4 @@
-/** `tidelog restore`: what can be said to it; `restore-run.ts` does it. */
+/** Defines the options of `tidelog restore`. `restore-run.ts` implements it. */
 import type { Command } from 'commander'
 import { outputOption, verb } from '../terminal/options.ts'
 

@@ -1,4 +1,7 @@
-/** `tidelog restore`: copies a backup into an empty data directory or object store, and checks each file on its way. */
+/**
+ * `tidelog restore`: copies a backup into an empty data directory or object store, and verifies each file's checksum
+ * while copying.
+ */
 import * as fs from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
@@ -15,7 +18,7 @@ import { disklessNote, findBackup, isBackupPath, type Stored, type StoredFile, s
 import { restoreStore, volumesNote } from './store-backup.ts'
 
 const pieceBytes = 4 << 20
-/** What an empty volume may have. */
+/** Entries that a directory may contain and still count as empty. */
 const ofNobody: ReadonlySet<string> = new Set(['.lock', 'lock', 'lost+found'])
 
 interface RestoreFlags extends OutputFlags {
@@ -34,7 +37,8 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
     throw new CliError(exitCodes.usage, `${path} is the backup of ${wanted}`)
   }
   if (dataDir === undefined) return intoStore({ path, manifest }, store as string, flags)
-  // An older state of one node, beside others that go by what it had promised since, would lose what was acknowledged.
+  // Restoring one node to an older state could lose acknowledged records, because the other nodes rely on what it has
+  // acknowledged since.
   if (manifest.nodes > 1 && flags.allNodes !== true) {
     const whose = `this is the backup of node ${manifest.nodeId} of a cluster of ${manifest.nodes}`
     const instead =
@@ -97,7 +101,10 @@ function tell({ path, manifest }: Stored, field: 'dataDir' | 'store', target: st
   })
 }
 
-/** Clients may have seen what was written after the backup: the next start gives no number of that time again. */
+/**
+ * Marks the directory as an older state, so that the next start begins a new cluster generation. Clients may have seen
+ * data written after the backup, so ids and epochs of that time must not be reused.
+ */
 async function beginNewLife(target: string): Promise<void> {
   const disk = nodeDisk(target)
   const identity = await loadIdentity(disk)
@@ -109,7 +116,7 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
   using progress = new Progress()
   let done = 0
   try {
-    // A directory without its identity is taken for one that is not whole.
+    // Write `identity` last, because a directory without it is recognized as incomplete.
     const isLast = ({ path }: StoredFile) => Number(path === 'identity')
     for (const file of [...files].sort((a, b) => isLast(a) - isLast(b))) {
       const to = join(target, file.path)
@@ -122,14 +129,17 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
     }
     await syncFolders(folders)
   } catch (error) {
-    // It was empty: whoever tries again finds it so.
+    // Remove the restored files, so that a retry finds the directory empty again.
     for (const name of new Set(files.map(({ path }) => path.split('/')[0] as string)))
       await fs.rm(join(target, name), { recursive: true, force: true })
     throw error
   }
 }
 
-/** Journal files are written to their full length: a broker overwrites them without asking for room. */
+/**
+ * Copies a file and verifies its checksum. Journal files are written at their full length, because the broker
+ * overwrites them in place and expects the space to be allocated.
+ */
 async function copyChecked(from: string, to: string, { path, bytes, end, checksum }: StoredFile): Promise<void> {
   if (!isBackupPath(path)) throw new CliError(exitCodes.runtime, `the backup lists an invalid file: ${path}`)
   const damaged = () => new CliError(exitCodes.runtime, `${from} does not match its checksum; use another backup`)

@@ -1,4 +1,7 @@
-/** `tidelog backup`: asks the broker for a moment, takes what is known from the backup before, fetches the rest, and checks what is new. */
+/**
+ * `tidelog backup`: asks the broker for a point-in-time view, reuses unchanged files from the previous backup,
+ * downloads the rest and verifies the new files.
+ */
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
@@ -41,11 +44,16 @@ import {
 } from './folder.ts'
 import { backUpStore, volumesNote } from './store-backup.ts'
 
-/** The broker may have to read a long file before it answers. */
+/** Timeout of a request. The broker may have to read a large file before it responds. */
 const answerMsMax = 120_000
-/** How often another moment is asked for, when the broker could not keep the files of one. What was fetched stays. */
+/**
+ * Maximum number of attempts, each at a new point in time, if the broker cannot keep the files. Downloaded files are
+ * reused.
+ */
 const momentsMax = 5
-/** Of a seal file: it has a checksum over all that the segment's files have. */
+/**
+ * Length of the tail of a seal file that is compared. It includes a checksum over the contents of the segment's files.
+ */
 const sealEndBytes = 32
 const tailsMax = 500
 const awakeMs = 5_000
@@ -88,7 +96,7 @@ export async function backup(
   }
 }
 
-/** The first that answers: each has what is its own. */
+/** Returns the first address that responds. A backup covers only that node's data. */
 async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
   const given = parseBrokers(brokers)
   for (const address of given) {
@@ -137,7 +145,8 @@ async function backUp(
   if (errorCode === clusterAuthorizationFailed) throw new CliError(exitCodes.denied, refusal ?? 'not allowed')
   if (errorCode !== 0) throw new CliError(exitCodes.runtime, refusal ?? 'the broker rejected the request')
   if (begun.statelessStore !== '') return begun
-  // The broker may be on the same machine, and its clients go first. The copy of a store must keep up with the cluster instead.
+  // Lower the priority, because the broker may run on this machine and its clients come first. A backup of an object
+  // store does not, because it must keep up with the cluster.
   lowerPriority(19)
   try {
     const unfinished = await Unfinished.open(folder)
@@ -175,13 +184,13 @@ async function backUp(
     }
     return { path: await unfinished.finish(manifest), manifest, newBytes, damaged }
   } catch (error) {
-    // The broker need not keep anything for it any longer.
+    // End the backup, so that the broker stops keeping files for it.
     await broker.ask(endBackupApi, 0, { backup: id }).catch(() => {})
     throw error
   }
 }
 
-/** One that was interrupted a moment ago may not be over for the broker. */
+/** Begins a backup, with retries: the broker may not have ended one that was interrupted a moment ago. */
 async function begin(broker: Asking) {
   for (let attempts = 1; ; attempts++) {
     const begun = await broker.ask(beginBackupApi, 0, { canCopyStore: true }).catch(() => {
@@ -219,7 +228,10 @@ interface KnownParts {
   readonly before: Stored | null
 }
 
-/** Puts what the backup before has into this one, and gives back what is to be fetched: first what stays for the next attempt, too. */
+/**
+ * Reuses files from the previous backup or attempt, and returns the files to download. Immutable ones come first,
+ * because an interrupted attempt keeps them.
+ */
 async function takeKnown(parts: KnownParts, files: StoredFile[]): Promise<Fetched[]> {
   const { listed, unfinished, before } = parts
   const had = new Map(before?.manifest.files.map(file => [file.path, file]))
@@ -230,7 +242,7 @@ async function takeKnown(parts: KnownParts, files: StoredFile[]): Promise<Fetche
   let askedMs = performance.now()
   for (const [file, { path, end, bytes }] of listed.entries()) {
     if (performance.now() - askedMs > awakeMs) {
-      // The broker gives up a backup that nobody asks for.
+      // Send a keep-alive, because the broker abandons a backup without requests.
       await parts.broker.ask(readBackupApi, 0, { backup: parts.id, wanted: [] })
       askedMs = performance.now()
     }
@@ -242,7 +254,8 @@ async function takeKnown(parts: KnownParts, files: StoredFile[]): Promise<Fetche
       files.push(known)
       continue
     }
-    // Segments and the journal's files only grow: what is here is their beginning, unless the broker says otherwise.
+    // Segment and journal files are append-only, so the local version is assumed to be a prefix. The broker verifies
+    // that by checksum.
     const grows = /\.(log|journal)$/.test(path)
     const isBeginning = grows && known !== undefined && known.end > 0 && (end < 0 || known.end <= end)
     if (isBeginning && !unfinished.has.has(path)) await copy(sourceOf(path), target)
@@ -253,8 +266,8 @@ async function takeKnown(parts: KnownParts, files: StoredFile[]): Promise<Fetche
 }
 
 /**
- * Paths, without endings, of segments that are what we have of them. Names do not tell: a node that went on from an older backup gives
- * some again. The end of the seal file does.
+ * Returns the paths, without extensions, of the segments that are identical to the local versions. It compares the
+ * tails of the seal files. Names are not enough, because a node that was restored from an older backup reuses some.
  */
 async function sameSegments(
   { broker, id, listed }: KnownParts,

@@ -29,19 +29,21 @@ import {
   Unfinished,
 } from './folder.ts'
 
-/** Not the backup's own folder, so that nobody takes that for a store and lets a cluster write to it. */
+/**
+ * Objects go in a subfolder, so that the backup's own folder is not mistaken for a store and written to by a cluster.
+ */
 const objectsFolder = 'objects/'
 const pieceBytes = 8 << 20
-/** Each is held in memory. */
+/** Maximum number of concurrent uploads. Each object is held in memory. */
 const putsMax = 4
-/** About half a minute in all. */
+/** Longest backoff between retries. All retries together take about half a minute. */
 const retryMsMax = 15_000
 const noDisk = '0'.repeat(32) as DiskId
 
 export const volumesNote =
   'this backup lacks the records that were only on --journal-store volumes, usually up to a minute of them, and may have a part of a transaction; after a restore, start the cluster once with --accept-data-loss and without the old volumes'
 
-/** `cluster`: null for the only one in the store. */
+/** Backs up an object store. `cluster` may be null if the store has only one cluster. */
 export function backUpStore(folder: string, url: string, cluster: string | null, signal: AbortSignal): Promise<Made> {
   return withStore(url, true, signal, async store => {
     const clusterId = await findCluster(store, cluster, null).catch(error => {
@@ -58,7 +60,8 @@ export function backUpStore(folder: string, url: string, cluster: string | null,
     const copy = async (entry: ObjectEntry) => {
       signal.throwIfAborted()
       const path = objectsFolder + entry.key
-      // A name does not tell: two clusters that were restored from one backup give the same names.
+      // Compare size and modification time, not just the key: two clusters restored from the same backup produce the
+      // same keys.
       const isSame = (file?: StoredFile) => file?.bytes === entry.size && file.changedMs === entry.changedMs
       let file = [unfinished.has.get(path), had.get(path)].find(isSame)
       if (file === undefined) {
@@ -96,7 +99,7 @@ export function backUpStore(folder: string, url: string, cluster: string | null,
 async function download(store: ObjectStore, entry: ObjectEntry, path: string, to: string): Promise<StoredFile> {
   const { key, size, changedMs } = entry
   await fs.mkdir(dirname(to), { recursive: true })
-  // It may be a link to a file of an earlier backup.
+  // Remove any existing file first, because it may be a hard link to a file of an earlier backup.
   await fs.rm(to, { force: true })
   await using file = await fs.open(to, 'wx', 0o644)
   let checksum = 0
@@ -113,8 +116,9 @@ async function download(store: ObjectStore, entry: ObjectEntry, path: string, to
 }
 
 /**
- * The claim goes first and the snapshot last: no node starts on a store that is half filled, or founds a new cluster there. The claim also
- * makes nodes that still have their directories discard them.
+ * Restores a backup into an empty object store. The claim is written first and the metadata snapshot last, so that no
+ * node starts on a half-filled store or founds a new cluster there. The claim also makes nodes discard the data
+ * directories that they still have.
  */
 export function restoreStore({ path, manifest }: Stored, url: string): Promise<void> {
   return withStore(url, false, new AbortController().signal, async store => {

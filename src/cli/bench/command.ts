@@ -1,4 +1,4 @@
-/** `tidelog bench`: what can be said to it; `run.ts` does it. */
+/** Defines the options of `tidelog bench`. `run.ts` implements it. */
 import { Argument, type Command, Option } from 'commander'
 import { brokersOption, outputOption, verb } from '../terminal/options.ts'
 import { bytesUpTo, collect, parseDuration, parsePair, wholeNumber } from '../terminal/values.ts'

@@ -1,4 +1,4 @@
-/** What many durations come down to. */
+/** Summarizes durations as percentiles. */
 
 export interface Percentiles {
   readonly p50: number
@@ -8,7 +8,7 @@ export interface Percentiles {
   readonly max: number
 }
 
-/** By nearest rank: each is a duration that did occur. Null for none at all. */
+/** Uses the nearest-rank method, so each percentile is a measured value. Returns null for an empty list. */
 export function percentilesOf(durations: readonly number[]): Percentiles | null {
   if (durations.length === 0) return null
   const sorted = Float64Array.from(durations).sort()
@@ -16,7 +16,7 @@ export function percentilesOf(durations: readonly number[]): Percentiles | null 
   return { p50: rank(0.5), p90: rank(0.9), p99: rank(0.99), p999: rank(0.999), max: sorted.at(-1)! }
 }
 
-/** A multiple of what the sorted array holds, in three figures. */
+/** Rounds to three significant digits, or to an integer from 100 upwards. */
 export function rounded(value: number): number {
   return value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
 }

@@ -1,10 +1,11 @@
 /**
- * `tidelog bench`: each part in turn, against a topic of its own that is deleted at the end, come what may.
+ * `tidelog bench`: runs each part in sequence. Without `--topic` it uses a temporary topic, which is deleted at the end
+ * even after a failure.
  *
- *     producer: as many requests as --in-flight at a time, each timed from sending to its acknowledgement
- *     consumer: from the beginning to the end, as fast as it comes
- *     latency:  a record is due every 1/rate seconds; its time runs from then, also where the sender is late, so that a
- *               broker that stands still is not measured by fewer records
+ *     producer: keeps --in-flight requests in flight, and times each from its send to its acknowledgement
+ *     consumer: reads the topic from beginning to end, as fast as possible
+ *     latency:  schedules a record every 1/rate seconds, and times it from its scheduled time even if it is sent late,
+ *               so that a stalled broker is not measured by fewer records (coordinated omission)
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -43,7 +44,7 @@ interface Result {
   readonly records: number
   readonly seconds: number
   readonly recordsPerSecond: number
-  /** Of values. */
+  /** Counts only the bytes of record values. */
   readonly bytesPerSecond: number
   readonly latencyMs: Percentiles | null
 }
@@ -113,7 +114,7 @@ function measure(part: Part, bench: Bench): Promise<Result> {
   }
 }
 
-/** Random text, so that no codec gets more out of it than out of any text of its kind. */
+/** Returns a generator of random text values, so that codecs compress them no better than any other random text. */
 function valuesOf(size: number): () => Buffer {
   const pool = Buffer.from(randomBytes(Math.ceil((size + poolBytes) * 0.75)).toString('base64'))
   return () => {
@@ -126,11 +127,11 @@ const poolBytes = 1 << 20
 
 function producerFor({ cluster, flags }: Bench): Producer {
   const { acks, compression } = flags
-  // Not idempotent: that would allow one request at a time for each partition.
+  // Not idempotent, because this client would then allow only one request in flight per partition.
   return new Producer({ ...cluster.clientOptions, acks: acks === 'all' ? -1 : 1, compression })
 }
 
-/** Of a record that is sent before anything is measured, and is not counted when it is read. */
+/** Key of the record that is sent before measuring starts. The consumer does not count it. */
 const warmUpKey = Buffer.from('tidelog-bench-warm-up')
 
 async function measureProducer(bench: Bench): Promise<Result> {
@@ -162,7 +163,7 @@ async function measureProducer(bench: Bench): Promise<Result> {
     }
   }
   try {
-    // Connections and what is loaded with the first request are not measured.
+    // Send a warm-up record, so that connection setup and first-request loading are not measured.
     await producer.send({ messages: [{ topic: topic.name, partition: 0, key: warmUpKey, value: value() }] })
     const startedMs = performance.now()
     await Promise.all(Array.from({ length: inFlight }, work))
@@ -194,7 +195,7 @@ async function measureConsumer({ cluster, topic, signal }: Bench): Promise<Resul
   return resultOf('consumer', records, performance.now() - startedMs, bytes, [])
 }
 
-/** What was sent and is still on its way when the time is over has so long to come. */
+/** How long to wait after the last send for records that have not been consumed yet. */
 const lateMsMax = 10_000
 
 async function measureLatency(bench: Bench): Promise<Result> {
@@ -219,7 +220,7 @@ async function measureLatency(bench: Bench): Promise<Result> {
       return { count: found.length, goesOn: latencies.length < total }
     },
   })
-  // The reader must wait at the end before the first record comes.
+  // Give the consumer time to reach the end of the topic before the first record is sent.
   await sleep(settleMs)
   const startedMs = performance.now()
   const run = randomBytes(4).toString('hex')
@@ -234,7 +235,7 @@ async function measureLatency(bench: Bench): Promise<Result> {
       dueMs.set(key, due)
       const partition = i % topic.partitions.length
       sends.push(producer.send({ messages: [{ topic: topic.name, partition, key: Buffer.from(key), value: value() }] }))
-      // Looked at below, all together.
+      // Prevent an unhandled rejection; all sends are awaited together below.
       sends.at(-1)?.catch(() => undefined)
       progress.tell(() => `latency: ${i} of ${total} records`)
     }

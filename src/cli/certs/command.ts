@@ -1,4 +1,4 @@
-/** `tidelog certs`: what can be said to it. What it does is in `issue.ts`. */
+/** Defines the arguments and options of `tidelog certs`. The implementation is in `issue.ts`. */
 import type { Command } from 'commander'
 import { verb } from '../terminal/options.ts'
 import { wholeNumber } from '../terminal/values.ts'

@@ -1,4 +1,4 @@
-/** Makes certificates in a folder, and the authority that signs them where there is none yet. */
+/** Issues certificates into a directory. Creates the CA that signs them if the directory has none yet. */
 import { mkdir } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { CliError } from '../terminal/failure.ts'
 
 interface Wish {
   readonly name: string
-  /** None for a client. */
+  /** Empty for a client certificate. */
   readonly hosts: readonly string[]
 }
 
@@ -36,7 +36,10 @@ export async function issueFor(
   process.stdout.write(`tidelog start --tls-cert ${certificate} --tls-key ${key} --tls-ca ${ca}\n`)
 }
 
-/** Clients at localhost are told the address that they came to, and ask for a certificate of that from then on. */
+/**
+ * Adds the loopback addresses to `localhost`. The broker advertises to a local client the IP address that the client
+ * connected to, so the certificate must also be valid for that address.
+ */
 function reachedAs(hosts: readonly string[]): string[] {
   return [...new Set(hosts.flatMap(host => (host === 'localhost' ? [host, '127.0.0.1', '::1'] : [host])))]
 }

@@ -4,7 +4,10 @@ import type { Address } from '../../platform/sockets/address.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withBroker } from './broker-ask.ts'
 
-/** Null where no broker tells: it is Kafka or an older release, or an ACL is missing. Metadata is then all that there is. */
+/**
+ * Returns null if no broker lists the nodes: it is Apache Kafka or an older release, or an ACL is missing. The caller
+ * must then use Metadata.
+ */
 export async function allNodes(addresses: readonly Address[]): Promise<Body<typeof listNodesApi.response> | null> {
   for (const address of addresses) {
     const told = await withBroker(address, broker => broker.ask(listNodesApi, 0, {})).catch(() => null)

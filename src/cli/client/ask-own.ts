@@ -1,4 +1,4 @@
-/** Requests that the client library has no codec for, with their failures as a command reports them. */
+/** Sends requests for which the client library has no codec, and turns their failures into CLI errors. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -8,14 +8,14 @@ import { CliError, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-ask.ts'
 
 export interface OwnRequest<A extends Api> {
-  /** As in `describe group senders`. */
+  /** The action, for error messages. Example: `describe group senders`. */
   readonly doing: string
   readonly api: A
   readonly body: Draft<A['request']>
   readonly waitMs?: number
 }
 
-/** Tries the addresses in turn. The request has the newest version that we know. */
+/** Tries the addresses in order until one responds. Uses the newest version of the API that tidelog knows. */
 export async function askOwn<A extends Api>(
   addresses: readonly Address[],
   { doing, api, body, waitMs = 30_000 }: OwnRequest<A>,

@@ -1,11 +1,14 @@
-/** Asks a broker again and again, which may be on its way up: for `--wait`. */
+/** Implements `--wait`: polls a broker that may still be starting. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
 
 const againMs = 200
 
-/** The first good answer, or the last one; who does not answer until the time is over is not there. */
+/**
+ * Returns the first good response, or the last response when the time is up. An unreachable or unhealthy broker is
+ * retried until then, and its last error is thrown.
+ */
 export async function askUntil<T>(waitMs: number, ask: () => Promise<T>, isGood: (answer: T) => boolean): Promise<T> {
   const endMs = performance.now() + waitMs
   for (;;) {

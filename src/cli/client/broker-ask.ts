@@ -26,7 +26,10 @@ export interface Asking {
   ask<A extends Api>(api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>>
 }
 
-/** Rejects where none answers, or where it closes the connection on a question that it does not know. */
+/**
+ * Runs `task` on a new connection to the broker. Rejects if the broker does not respond, or closes the connection
+ * because it does not know a request.
+ */
 export async function withBroker<T>(
   address: Address,
   task: (broker: Asking) => Promise<T>,
@@ -46,7 +49,7 @@ export async function withBroker<T>(
   }
 }
 
-/** Where there is more to it than connecting, the client library does that. */
+/** Opens a socket to the broker. If TLS or SASL is configured, the client library sets up the connection. */
 async function socketTo({ host, port }: Address): Promise<Socket> {
   const { tls, sasl } = kafkaSecurity()
   if (tls === undefined && sasl === undefined) return connect({ host, port, noDelay: true })
@@ -57,14 +60,18 @@ async function socketTo({ host, port }: Address): Promise<Socket> {
   return connection.socket.removeAllListeners('data')
 }
 
-/** What a broker says of a config of its own; null for one that it does not have. Rejects with exit code `denied` where an ACL is missing. */
+/**
+ * Reads one of the broker's own configs. `value` is null if the broker does not have that config. Rejects with exit
+ * code `denied` if an ACL is missing.
+ */
 export function brokerConfigAt(
   address: Address,
   configName: string,
 ): Promise<{ readonly value: string | null; readonly isShared: boolean }> {
   return withBroker(address, async broker => {
     const { brokers } = await broker.ask(apis.metadata, 1, { topics: [] })
-    // It answers for itself only, and does not say which of them it is.
+    // A broker describes only its own configs, and Metadata does not say which broker responded. So ask for every node
+    // id.
     const askAs = async (nodes: readonly { readonly nodeId: number }[]) => {
       const about = { resourceType: brokerResource, configurationKeys: [configName] }
       const resources = nodes.map(({ nodeId }) => ({ ...about, resourceName: String(nodeId) }))
@@ -72,7 +79,8 @@ export function brokerConfigAt(
     }
     let results = await askAs(brokers)
     if (results.every(({ errorCode }) => errorCode !== 0)) {
-      // A storage node is not among the brokers. Older releases close the connection at this request.
+      // Metadata does not list storage nodes, so try the ids from ListNodes. Older releases close the connection on
+      // that request.
       const { listNodesApi } = await import('../../broker/internal/list-nodes.ts')
       const all = await broker.ask(listNodesApi, 0, {}).catch(() => null)
       if (all?.errorCode === 0) results = await askAs(all.nodes)

@@ -1,11 +1,11 @@
-/** Where brokers are, as `--brokers` says it. */
+/** Parses the broker addresses of `--brokers`. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, parseAddress } from '../../platform/sockets/address.ts'
 import { CliError } from '../terminal/failure.ts'
 
 const kafkaPort = 9092
 
-/** `HOST`, `HOST:PORT`, several with commas between them. */
+/** Accepts `HOST`, `HOST:PORT`, or a comma-separated list of them. */
 export function parseBrokers(text: string): readonly Address[] {
   return text.split(',').map(part => {
     const trimmed = part.trim()

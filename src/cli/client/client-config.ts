@@ -1,6 +1,8 @@
 /**
- * How commands reach a broker that has users or TLS: a file with Kafka's settings of a client (`--client-config FILE`, or the variable
- * TIDELOG_CLIENT_CONFIG), as its own tools take with `--command-config`. The names of librdkafka do as well; others in it are of programs.
+ * Reads the SASL and TLS settings with which commands connect. They come from a Kafka client properties file
+ * (`--client-config FILE` or the variable TIDELOG_CLIENT_CONFIG), the same file that Kafka's tools take with
+ * `--command-config`. librdkafka's setting names work too. Other settings in the file are meant for applications and
+ * are ignored.
  */
 import type { ConnectionOptions } from 'node:tls'
 import type { SASLOptions } from '@platformatic/kafka'
@@ -25,7 +27,7 @@ let read: { readonly path: string; readonly text: string } | null = null
 let known: ClientSecurity | null = null
 let knownForKafka: ClientSecurity | null = null
 
-/** Read when it is first asked for, and only once: it may be a pipe. Null if there is none. */
+/** Reads the file on first use and only once, because it may be a pipe. Returns null if no file is given. */
 function givenFile(): typeof read {
   const path = given ?? process.env['TIDELOG_CLIENT_CONFIG']
   if (path) read ??= { path, text: decodeText(readBytes(path)) }
@@ -38,14 +40,17 @@ export function clientSecurity(): ClientSecurity {
   return known
 }
 
-/** The same as options of the client library. */
+/** The settings of `clientSecurity()`, as options for the client library. */
 export function kafkaSecurity(): ClientSecurity {
   const { tls, ...rest } = clientSecurity()
   knownForKafka ??= { ...rest, ...(tls !== undefined && { tls: withServerName(tls) }) }
   return knownForKafka
 }
 
-/** `bootstrap.servers` counts if neither `--brokers` nor its variable is given. Kafka's clients ignore a `PROTOCOL://` in it. */
+/**
+ * Uses the file's `bootstrap.servers` if neither `--brokers` nor TIDELOG_BROKERS is given. A `PROTOCOL://` prefix is
+ * ignored, as in Kafka's clients.
+ */
 function useBootstrapServers(command: Command): void {
   const source = command.getOptionValueSource('brokers')
   const isUnset = source === 'default' || (source === 'env' && !process.env['TIDELOG_BROKERS'])
@@ -54,13 +59,13 @@ function useBootstrapServers(command: Command): void {
   if (servers) command.setOptionValueWithSource('brokers', servers.replaceAll(/[\w-]+:\/\//g, ''), 'config')
 }
 
-/** User and password, for HTTP. */
+/** Returns `user:password` for HTTP Basic authentication, or null if no SASL credentials are configured. */
 export function basicLogin(): string | null {
   const { username, password } = clientSecurity().sasl ?? {}
   return typeof username === 'string' && typeof password === 'string' ? `${username}:${password}` : null
 }
 
-/** Every command that talks to a broker takes the file. */
+/** Adds `--client-config` to every command that connects to a broker. */
 export function takeClientConfig(command: Command): void {
   for (const each of command.commands) takeClientConfig(each)
   if (!command.options.some(({ long }) => long === '--brokers')) return

@@ -11,14 +11,17 @@ import { CliError } from '../terminal/failure.ts'
 
 export interface ClientFile {
   readonly path: string
-  /** By name; a value may be empty. */
+  /** The file's settings by name. A value may be empty. */
   readonly settings: ReadonlyMap<string, string>
-  /** The first of these settings that has a value. */
+  /** Returns the value of the first of these settings that is not empty. */
   find(...names: readonly string[]): string | undefined
   wrong(sentence: string): CliError
 }
 
-/** The names of each part, Kafka's and librdkafka's; the first one that is given counts. */
+/**
+ * The setting names, Kafka's and librdkafka's, for the CA, the certificate and the key. The first one that is set is
+ * used.
+ */
 const parts = {
   ca: ['ssl.truststore.location', 'ssl.ca.location', 'ssl.truststore.certificates', 'ssl.ca.pem'],
   cert: ['ssl.certificate.location', 'ssl.keystore.certificate.chain', 'ssl.certificate.pem', 'ssl.keystore.location'],
@@ -54,7 +57,10 @@ function pemIn(file: ClientFile, part: Part): string | undefined {
   throw file.wrong(`${name} contains no ${part === 'key' ? 'private key' : 'certificate'} in PEM`)
 }
 
-/** A relative path starts at the client file; if nothing is there, at the working directory, as for Kafka's tools. */
+/**
+ * Reads a PEM file. A relative path is resolved against the client file's directory. If no file is there, it is
+ * resolved against the working directory, as in Kafka's tools.
+ */
 function pemAt(file: ClientFile, name: string, location: string, part: Part): string {
   const beside = resolve(dirname(file.path), location)
   const path = existsSync(beside) || !existsSync(location) ? beside : resolve(location)
@@ -70,7 +76,10 @@ function pemAt(file: ClientFile, name: string, location: string, part: Part): st
 
 type Format = 'JKS' | 'PKCS12' | 'DER'
 
-/** By the first bytes, not by the name or `ssl.*.type`: since Java 9, keytool writes PKCS12 also into a file `*.jks`. */
+/**
+ * Detects the format from the first bytes, not from the file name or `ssl.*.type`: since Java 9, keytool writes PKCS12
+ * even to a file named `*.jks`.
+ */
 function formatOf(bytes: Buffer): Format | null {
   const head = bytes.toString('hex', 0, 8)
   if (/^(feedfeed|cececece)/.test(head)) return 'JKS'

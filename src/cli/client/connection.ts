@@ -1,10 +1,11 @@
 /**
- * The brokers that a command talks to: found, connected, asked, let go.
+ * A command's connection to the cluster.
  *
- *     parse --brokers → connect (once, without retries: no broker is said at once) → requests → close
+ *     parse --brokers → connect (once, without retries, so a missing broker is reported at once) → requests → close
  *
- * Commands that fit the client's administration use that. What it leaves out (internal topics, several answers of which one
- * is an error, reading without a group) is asked with the client's own requests, at the newest version that both sides know.
+ * Commands use the client library's admin API where it suffices. For the rest (internal topics, responses in which only
+ * some parts are errors, reading without a group) they send the library's low-level requests, at the newest version
+ * that both sides support.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as kafka from '@platformatic/kafka'
@@ -18,15 +19,18 @@ import { unreachable } from './unreachable.ts'
 const clientId = 'tidelog-cli'
 const connectMsMax = 5_000
 const requestMsMax = 30_000
-/** Enough for a broker that is started again. */
+/** Enough retries to outlast a broker restart. */
 const retries = 12
 const retryMs = 400
 const createdMsMax = 10_000
 
-/** A produce request that a broker holds for longer is asked again; the broker knows that it is the same. */
+/**
+ * A produce request that the broker holds for longer than this is retried. The broker recognizes the retry as a
+ * duplicate.
+ */
 export const produceMsMax = 5_000
 
-/** What every client of a command is made with. */
+/** The options shared by all Kafka clients that a command creates. */
 export function clientOptions(brokers: readonly Address[]): kafka.BaseOptions {
   return {
     clientId,
@@ -45,7 +49,7 @@ type ApiRange = Awaited<ReturnType<kafka.Admin['listApis']>>[number]
 
 export interface PartitionFacts {
   readonly partition: number
-  /** -1 where there is none. */
+  /** -1 if the partition has no leader. */
   readonly leader: number
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
@@ -54,7 +58,7 @@ export interface PartitionFacts {
 
 export interface TopicFacts {
   readonly name: string
-  /** Null where the broker is too old to have ids. */
+  /** Null if the broker is too old to have topic ids. */
   readonly id: string | null
   readonly isInternal: boolean
   readonly partitions: readonly PartitionFacts[]
@@ -64,20 +68,20 @@ export interface OffsetQuestion {
   readonly topic: string
   readonly partition: number
   readonly leader: number
-  /** A time, or one of `offsetAt`. */
+  /** A timestamp, or one of the values of `offsetAt`. */
   readonly at: number
 }
 
 export interface OffsetAnswer {
   readonly topic: string
   readonly partition: number
-  /** -1 where no record is that young. */
+  /** -1 if no record has that timestamp or a later one. */
   readonly offset: number
 }
 
 export const offsetAt = { beginning: -2, end: -1 } as const
 
-/** Runs `work` with a connection, which is closed whatever comes. */
+/** Runs `work` with a connection to the cluster, and always closes the connection afterwards. */
 export async function withCluster<T>(brokers: string, work: (cluster: Cluster) => Promise<T>): Promise<T> {
   await using cluster = await Cluster.connect(parseBrokers(brokers))
   return await work(cluster)
@@ -94,7 +98,7 @@ export class Cluster implements AsyncDisposable {
     this.#versions = new Map(apis.map(api => [api.name, [api.minVersion, api.maxVersion]]))
   }
 
-  /** Rejects with exit code 3 where nobody answers. */
+  /** Rejects with exit code 3 if no broker responds. */
   static async connect(addresses: readonly Address[]): Promise<Cluster> {
     const probe = new kafka.Admin({ ...clientOptions(addresses), retries: 0, requestTimeout: connectMsMax })
     let apis: readonly ApiRange[]
@@ -108,7 +112,7 @@ export class Cluster implements AsyncDisposable {
     return new Cluster(addresses, new kafka.Admin(clientOptions(addresses)), apis)
   }
 
-  /** As the user knows it. */
+  /** The addresses that the user gave, for messages. */
   get name(): string {
     return this.addresses.map(addressText).join(',')
   }
@@ -117,7 +121,7 @@ export class Cluster implements AsyncDisposable {
     return clientOptions(this.addresses)
   }
 
-  /** Topics by name; all of them for null. A topic that does not exist is left out. */
+  /** Describes the named topics, or all topics if `names` is null. A topic that does not exist is left out. */
   async topics(names: readonly string[] | null): Promise<TopicFacts[]> {
     const version = this.versionOf('Metadata')
     const answer = await this.#partial<kafka.metadataV12.MetadataResponse>(
@@ -144,7 +148,7 @@ export class Cluster implements AsyncDisposable {
     return (await this.nodes()).map(({ nodeId }) => nodeId).sort((a, b) => a - b)
   }
 
-  /** One topic that must exist; where it does not, the error names the nearest that does. */
+  /** Describes one topic. If it does not exist, throws an error that suggests the most similar topic name. */
   async topic(name: string): Promise<TopicFacts> {
     const [topic] = await this.topics([name])
     if (topic !== undefined) return topic
@@ -155,7 +159,10 @@ export class Cluster implements AsyncDisposable {
     throw new CliError(exitCodes.notFound, `there is no topic '${name}' at ${this.name}; ${hint}`)
   }
 
-  /** One that was just created: other brokers of a cluster hear of it a moment later. */
+  /**
+   * Describes a topic that was just created. Polls until all its partitions have leaders, because other brokers learn
+   * of the topic a moment later.
+   */
   async createdTopic(name: string): Promise<TopicFacts> {
     const endMs = performance.now() + createdMsMax
     for (;;) {
@@ -167,8 +174,8 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * Offsets by time, or of beginnings and ends; asked of each leader at once. For who reads committed records only, the end lies before
-   * the first transaction that is open.
+   * Looks up offsets by timestamp, or the start and end offsets, at all leaders in parallel. With `isCommitted` the end
+   * is the last stable offset, which is before the first open transaction.
    */
   async offsets(questions: readonly OffsetQuestion[], isCommitted = false): Promise<OffsetAnswer[]> {
     const byLeader = Map.groupBy(questions, ({ leader }) => leader)
@@ -206,7 +213,7 @@ export class Cluster implements AsyncDisposable {
     )
   }
 
-  /** Beginning and end of each partition, by its number. */
+  /** The start and end offsets of each partition, by partition number. */
   async ranges(
     topic: TopicFacts,
     isCommitted = false,
@@ -222,7 +229,7 @@ export class Cluster implements AsyncDisposable {
     )
   }
 
-  /** A request of the client's own, to a node, or to whichever broker answers. */
+  /** Sends one of the client library's low-level requests to `node`, or to any bootstrap broker if `node` is null. */
   async call<Answer>(api: string, node: number | null, ...words: readonly unknown[]): Promise<Answer> {
     return await this.#call(api, node, this.versionOf(api), ...words)
   }
@@ -266,7 +273,10 @@ export class Cluster implements AsyncDisposable {
     return (await this.admin.connectToBrokers([node])).get(node)
   }
 
-  /** An answer in which some parts are errors is thrown by the client, with the answer in it. */
+  /**
+   * Returns the response even if some of its parts are errors. The client library throws in that case and attaches the
+   * response to the error.
+   */
   async #partial<Answer>(asked: Promise<Answer>): Promise<Answer> {
     try {
       return await asked
@@ -285,7 +295,7 @@ export class Cluster implements AsyncDisposable {
 
 type Request = kafka.API<unknown[], unknown>
 
-/** The client has each version of an API as an export of its own. */
+/** The client library exports each version of an API under its own name. */
 function requestOf(api: string, version: number): Request | null {
   const name = `${api[0]!.toLowerCase()}${api.slice(1)}V${version}`
   const found = (kafka as unknown as Readonly<Record<string, { readonly api?: Request } | undefined>>)[name]

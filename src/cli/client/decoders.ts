@@ -1,6 +1,6 @@
 /**
- * Has the client read compressed records as the broker does. Its own decoders stop behind the first of several frames of zstd,
- * and behind the first of several streams of Java's snappy.
+ * Makes the client library decompress records with the broker's decoders. The library's own decoders stop after the
+ * first of several zstd frames, and after the first of several Java snappy streams.
  */
 import { constants } from 'node:buffer'
 import { compressionsAlgorithms } from '@platformatic/kafka'

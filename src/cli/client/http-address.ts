@@ -1,6 +1,7 @@
 /**
- * Where a broker's HTTP port is. The broker says so itself, as one of its configs: on one machine there may be several. Where it says
- * nothing (it is older, or starts and has no other door open yet) the usual port is tried.
+ * Finds a broker's HTTP address. One machine may run several brokers, so the broker is asked for the config that holds
+ * its HTTP address. The default port is tried if the broker does not report one: it is an older release, or is starting
+ * and has opened no other listener yet.
  */
 import { connect } from 'node:net'
 import { exitCodes } from '../../base/errors.ts'
@@ -16,7 +17,10 @@ const httpPort = 8080
 const answerMsMax = 3_000
 const configName = 'tidelog.http.address'
 
-/** As the user says; else as the first broker that answers says; else the usual port at the host of the first. */
+/**
+ * Uses `--http` if given, otherwise the address reported by the first broker that responds, otherwise the default port
+ * on the first broker's host.
+ */
 export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = httpPort): Promise<HttpDoor> {
   if (flags.http !== undefined) return { address: parseHttp(flags.http), isCertain: true }
   const brokers = parseBrokers(flags.brokers)
@@ -33,7 +37,7 @@ export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = h
     }
     const address = told.value === null ? null : parseAddress(told.value)
     if (address !== null && told.isShared) return { address: await httpBehind(broker, address.port), isCertain: true }
-    // The host that it listens on may be every address of its machine; the one where it has just been reached is good.
+    // The configured host may be a wildcard address, so use the host at which the broker was just reached.
     if (address !== null) return { address: { host: broker.host, port: address.port }, isCertain: true }
   }
   const usual = { host: brokers[0]!.host, port: usualPort }
@@ -45,8 +49,9 @@ export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = h
 }
 
 /**
- * A load balancer or a tunnel may not forward the HTTP port, and another broker may have that port on its host. So each candidate must
- * name the cluster. Any node of it will do.
+ * Finds an HTTP address for a cluster that is behind one shared address. A load balancer or tunnel may not forward the
+ * HTTP port, and an unrelated broker may use that port on the same host. So a candidate must report the right cluster
+ * id. Any node of the cluster will do.
  */
 async function httpBehind(broker: Address, port: number): Promise<Address> {
   const [{ allNodes }, { sharingAt }] = await Promise.all([import('./all-nodes.ts'), import('./one-address.ts')])
@@ -55,7 +60,7 @@ async function httpBehind(broker: Address, port: number): Promise<Address> {
     httpHost === '' ? [] : { host: httpHost, port: httpPort },
   )
   const candidates = [{ host: broker.host, port }, ...(own ?? [])]
-  // All at once, because hosts behind a firewall each take the whole timeout.
+  // Probe all candidates in parallel, because each host behind a firewall takes the whole timeout.
   const opening = candidates.map(isOpen)
   let denied: CliError | null = null
   for (const [index, address] of candidates.entries()) {
@@ -70,7 +75,10 @@ async function httpBehind(broker: Address, port: number): Promise<Address> {
   throw denied ?? new CliError(exitCodes.unreachable, `${fact}; ${todo}`)
 }
 
-/** A broker that refuses the client is there: whatever listens at the usual port may be another program, and must not get the password. */
+/**
+ * Throws if the broker denied access. Falling back to the default HTTP port would be unsafe: another program may listen
+ * there, and must not get the password.
+ */
 function throwIfDenied(broker: Address, error: unknown): undefined {
   const { exitCode, message } = error instanceof CliError ? error : unreachable([broker], error)
   if (exitCode !== exitCodes.denied) return undefined

@@ -1,6 +1,6 @@
 /**
- * What Kafka's protocol cannot say, asked over the broker's HTTP port. Where nothing answers there, or something that is no
- * tidelog, the error says in one line that this broker does not offer it.
+ * Requests to the broker's HTTP port, for information that the Kafka protocol cannot carry. If nothing responds there,
+ * or the server is not tidelog, the error says so in one line.
  */
 import type { ConnectionOptions } from 'node:tls'
 import { exitCodes } from '../../base/errors.ts'
@@ -17,7 +17,7 @@ export interface Answer {
   readonly body: unknown
 }
 
-/** Asks for JSON; rejects with exit code 3 where nobody answers. */
+/** Requests a JSON document. Rejects with exit code 3 if the server does not respond. */
 export async function askHttp(address: Address, path: string): Promise<Answer> {
   const { status, text } = await askText(address, path)
   return { status, body: parsed(text) }
@@ -30,7 +30,7 @@ export async function askText(
   try {
     return await send(address, path, clientSecurity().tls)
   } catch (error) {
-    // What is told to everybody may be asked on the same machine without knowing whom to trust.
+    // `/readyz` is public, so on the same machine it may be retried over TLS without verifying the certificate.
     const mayAskAnybody = clientSecurity().tls === undefined && isLoopback(address.host) && path === '/readyz'
     const answer = mayAskAnybody ? await send(address, path, { rejectUnauthorized: false }).catch(() => null) : null
     if (answer !== null) return answer
@@ -62,14 +62,14 @@ function send(
   })
 }
 
-/** Asks for something of `/api/v1` that must be there. */
+/** Requests a resource of `/api/v1`. Throws unless the response is a JSON object with status 200. */
 export async function askApi(address: Address, path: string): Promise<unknown> {
   const { status, body } = await askHttp(address, path)
   if (status === 200 && isObject(body)) return body
   throw refusalIn(address, { status, body })
 }
 
-/** The error for a response that is not the one asked for: in the broker's words, if a broker sent it. */
+/** Builds the error for an unexpected response. Uses the broker's message if a tidelog broker sent the response. */
 export function refusalIn(address: Address, { status, body }: Answer): CliError {
   const { code, message, hint } = isObject(body) ? body : {}
   if (typeof code !== 'string' || typeof message !== 'string') {
@@ -84,8 +84,8 @@ export function refusalIn(address: Address, { status, body }: Answer): CliError 
 }
 
 /**
- * The usual port, tried where the broker did not say which is its own, may be another broker's. What it says of its Kafka port must be what
- * it is asked as.
+ * Throws if a guessed HTTP address (the default port) belongs to another broker. The Kafka port that the HTTP API
+ * reports must be one of the ports in `--brokers`.
  */
 export async function refuseAnotherBroker(
   { address, isCertain, isBrokerSilent }: HttpDoor,
@@ -97,7 +97,8 @@ export async function refuseAnotherBroker(
   const { kafka } = isObject(doors) ? doors : {}
   const said = typeof kafka === 'string' ? parseAddress(kafka) : null
   if (said === null || parseBrokers(brokers).some(({ port }) => port === said.port)) return
-  // A broker that has just become ready names only its first listener here; at the next try it tells its HTTP port itself.
+  // A broker that has just become ready reports only its first listener here. If its Kafka port was silent, the error
+  // is retriable: on the next try the broker reports its HTTP port itself.
   throw new CliError(
     isBrokerSilent === true ? exitCodes.unreachable : exitCodes.runtime,
     `${urlOf(address)} belongs to another broker (${addressText(said)}); give this broker’s HTTP address with --http HOST:PORT`,
@@ -107,7 +108,7 @@ export async function refuseAnotherBroker(
 export const notOffered =
   'this broker does not support it; if it has another HTTP port, give that with --http HOST:PORT'
 
-/** For messages: with the scheme that the command uses. */
+/** The URL for messages, with the scheme that the command uses. */
 export function urlOf(address: Address): string {
   return `${clientSecurity().tls === undefined ? 'http' : 'https'}://${addressText(address)}`
 }
@@ -132,7 +133,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
 
 export interface HttpDoor {
   readonly address: Address
-  /** False where nobody said that it is this broker's. */
+  /** False if the address is a guess that neither the user nor the broker confirmed. */
   readonly isCertain: boolean
   /** No Kafka listener responded: the broker may still be starting. */
   readonly isBrokerSilent?: boolean

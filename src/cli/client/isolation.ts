@@ -1,4 +1,4 @@
-/** Which records of transactions are printed: those of committed ones, or all. */
+/** Isolation levels: whether commands print only the records of committed transactions, or all records. */
 import { Consumer, FetchIsolationLevels, type fetchV17, type RecordsBatch } from '@platformatic/kafka'
 
 const transactionalBit = 0x10
@@ -13,8 +13,9 @@ interface FetchedPartition {
 }
 
 /**
- * Batches of aborted transactions become like markers: who reads goes on behind them, and gets no record. A producer's transactions follow
- * each other, and each ends with a marker, which may come with a later answer.
+ * Marks the batches of aborted transactions as control batches, so that the consumer advances past them without
+ * returning their records. A producer's transactions are sequential, and each ends with a marker, which may arrive in a
+ * later fetch response.
  */
 export function hideAborted({ records, abortedTransactions }: FetchedPartition): void {
   const ahead = [...(abortedTransactions ?? [])].sort((a, b) => Number(a.firstOffset - b.firstOffset))
@@ -31,7 +32,10 @@ type FetchOptions = Parameters<Consumer['fetch']>[0]
 type FetchAnswer = fetchV17.FetchResponse
 type FetchCallback = (error: Error | null, answer: FetchAnswer) => void
 
-/** The client's own filter passes on what was aborted, where a producer did so twice or the marker comes with a later answer. */
+/**
+ * A `read_committed` consumer with its own filter. The client library's filter lets aborted records through if a
+ * producer aborted twice, or if the marker arrives in a later fetch response.
+ */
 export class CommittedConsumer extends Consumer {
   override fetch(options: FetchOptions, callback: FetchCallback): void
   override fetch(options: FetchOptions): Promise<FetchAnswer>

@@ -1,8 +1,10 @@
 /**
- * The Kafka client compiles forty JSON schemas while it is loaded, which is half of the CPU that a short command takes; a command
- * uses three of them. To be imported before the client: a schema is then compiled when it is first used.
+ * Makes the Kafka client library compile each JSON schema on first use. Import this file before the library. Otherwise
+ * the library compiles forty schemas at load time, which is half the CPU time of a short command, although a command
+ * uses only three.
  *
- * It reaches into the client's own validator. Where that is another one some day, everything works as before, only slower.
+ * This patches the library's own validator (Ajv). If the library switches to another validator, everything still works,
+ * only more slowly.
  */
 import { createRequire } from 'node:module'
 
@@ -29,5 +31,5 @@ try {
   const { Ajv2020 } = createRequire(import.meta.resolve('@platformatic/kafka'))('ajv/dist/2020.js')
   Ajv2020.prototype.compile = compileLate(Ajv2020.prototype.compile)
 } catch {
-  // The client has no such validator.
+  // The client library no longer uses this validator.
 }

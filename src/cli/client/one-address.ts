@@ -1,4 +1,7 @@
-/** Commands on a shared listener. Metadata names one broker there, and a load balancer may give each connection to another node. */
+/**
+ * Supports commands on a shared listener: one address for the whole cluster. Metadata lists a single broker there, and
+ * a load balancer may route each connection to a different node.
+ */
 import { exitCodes } from '../../base/errors.ts'
 import { listNodesApi } from '../../broker/internal/list-nodes.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
@@ -7,13 +10,16 @@ import { apis } from '../../wire/api-keys.ts'
 import { CliError } from '../terminal/failure.ts'
 import { type Asking, withBroker } from './broker-ask.ts'
 
-/** A balancer that chooses among nine nodes at random misses a given one in less than 1 % of such series. */
+/**
+ * With this many connections, a load balancer that picks among nine nodes at random misses a given node less than 1 %
+ * of the time.
+ */
 const connectionsMax = 40
-/** Enough to meet a second node. */
+/** Enough connections to reach a second node behind a load balancer. */
 const samplesMax = 12
 const checkMsMax = 1000
 
-/** The cluster's id and the advertised address; null where the listener is not shared. */
+/** Returns the cluster id and the advertised address, or null if the listener is not shared. */
 export async function sharingAt(address: Address): Promise<{ clusterId: string | null; advertised: Address } | null> {
   const { brokers, clusterId } = await withBroker(address, broker => broker.ask(apis.metadata, 2, { topics: [] }))
   const advertised = brokers.find(({ nodeId }) => nodeId === sharedBrokerId)
@@ -25,15 +31,16 @@ export async function isOneAddress(address: Address): Promise<boolean> {
   const { advertised } = (await sharingAt(address)) ?? {}
   if (advertised === undefined) return false
   if (advertised.port === address.port && advertised.host.toLowerCase() === address.host.toLowerCase()) return true
-  // It may be another name of the load balancer.
+  // The address may be an alias of the load balancer. Check whether it leads to more than one node.
   const met = new Set<number>()
   for (let sample = 0; sample < samplesMax && met.size < 2; sample++) met.add(await withBroker(address, nodeIdOf))
   return met.size > 1
 }
 
 /**
- * No broker can notice that a load balancer also leads to another cluster, or that its own address leads to another node. An address that does
- * not respond proves nothing: it may be meant for another network.
+ * Detects two faults that no broker can notice: a load balancer that also leads to another cluster, and an advertised
+ * address that leads to another node. An address that does not respond proves nothing, because it may be meant for
+ * another network.
  */
 export async function checkAddresses(address: Address): Promise<void> {
   const tryAt = <T>(at: Address, task: (broker: Asking) => Promise<T>) =>
@@ -65,7 +72,10 @@ export async function checkAddresses(address: Address): Promise<void> {
     )
 }
 
-/** Connects to a shared listener until a wanted node responds, and runs `task` on that connection. Null where none did. */
+/**
+ * Reconnects to a shared listener until a wanted node responds, and runs `task` on that connection. Returns null if no
+ * wanted node was reached.
+ */
 export async function withWantedNode<T>(
   address: Address,
   isWanted: (nodeId: number) => boolean,
@@ -80,7 +90,7 @@ export async function withWantedNode<T>(
   return null
 }
 
-/** By partition; empty where the broker does not tell. */
+/** Returns the topic's leaders, indexed by partition. Empty if the broker does not report them. */
 export async function leadersAt(address: Address, topic: string): Promise<readonly number[]> {
   return (await withBroker(address, broker => broker.ask(listNodesApi, 0, { leadersOf: topic }))).leaders
 }

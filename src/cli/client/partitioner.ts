@@ -1,4 +1,7 @@
-/** Which partition a record goes to: by its key as Java's clients do it, without one the same for a whole batch. */
+/**
+ * Chooses a record's partition. Keyed records are partitioned as by the Java client. Records without a key stick to one
+ * partition for a whole batch.
+ */
 import { compatibilityPartitioner } from '@platformatic/kafka'
 
 export class Partitioner {
@@ -15,7 +18,7 @@ export class Partitioner {
     return compatibilityPartitioner({ topic: '' }, key) % this.#count
   }
 
-  /** What has no key goes to the next partition from here on. */
+  /** Moves on to the next partition for records without a key. */
   nextBatch(): void {
     this.#sticky = (this.#sticky + 1) % this.#count
   }

@@ -1,4 +1,4 @@
-/** Where a place (`beginning`, an offset, `-N`, `@TIME`) lies in each partition of a topic. */
+/** Resolves a position (`beginning`, an offset, `-N`, `@TIME`) to an offset in each partition of a topic. */
 
 import type { Place } from '../terminal/values.ts'
 import type { Cluster, TopicFacts } from './connection.ts'
@@ -10,7 +10,10 @@ export interface Range {
 
 export type Ranges = ReadonlyMap<number, Range>
 
-/** An offset per partition, not outside of what there is: a time after the last record is the end. */
+/**
+ * Returns one offset per partition, clamped to the partition's range. A time after the last record resolves to the end
+ * offset.
+ */
 export async function offsetsOf(
   cluster: Cluster,
   topic: TopicFacts,

@@ -1,11 +1,11 @@
-/** Which failures of reading are worth another try: brokers are started again, and leaders move. */
+/** Decides which read failures are retried: those caused by broker restarts and leader changes. */
 import { exitCodes } from '../../base/errors.ts'
 import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
 import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
 
 export const retryMs = 250
 
-/** Who follows waits for a broker that is started again, however long that takes within reason. */
+/** With `--follow` the limit is high enough to outlast even a slow broker restart. */
 export function retriesMax({ follow }: { readonly follow: boolean }): number {
   return follow ? 1_000 : 20
 }
@@ -18,12 +18,12 @@ const passing = new Set([
   'KAFKA_STORAGE_ERROR',
   'UNKNOWN_LEADER_EPOCH',
   ...coordinatorMoved,
-  // The client loses count of its session when a partition in it moves, and gives up.
+  // The client library loses track of its fetch session epoch when a partition of the session moves, and then gives up.
   'INVALID_FETCH_SESSION_EPOCH',
   'FETCH_SESSION_ID_NOT_FOUND',
 ])
 
-/** Worth another try after a look at who leads now. */
+/** Whether the error is transient, so that a retry may succeed after a metadata refresh. */
 export function isPassing(error: unknown): boolean {
   const name = kafkaErrorName(error)
   if (name !== null) return passing.has(name)

@@ -1,8 +1,10 @@
 /**
- * The client library's producer, with retries that are bounded by time. The library counts attempts, and a broker without a quorum refuses
- * each of them at once. It also gives up at the first timeout, which is how a broker looks whose machine is gone.
+ * The client library's producer, with retries that are bounded by time. The library's own limit counts attempts, which
+ * run out quickly when a broker without a quorum refuses each one at once. The library also gives up at the first
+ * timeout, which is the symptom of a broker whose machine is gone.
  *
- * Only the library's retry loop is replaced. A retry therefore sends the same producer id and sequence numbers, and is not written twice.
+ * Only the library's retry loop is replaced. A retry therefore sends the same producer id and sequence numbers, and is
+ * not written twice.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -22,9 +24,9 @@ const backoffMsMin = 100
 const backoffMsMax = 1_000
 
 export interface RetryPolicy {
-  /** Asked after each failed attempt: how much longer it may be retried. */
+  /** Called after each failed attempt. Returns how much longer the operation may be retried. */
   readonly leftMs: () => number
-  /** Ends the retries. An attempt that is under way is waited for. */
+  /** Stops further retries. An attempt in flight is still awaited. */
   readonly signal: AbortSignal
   readonly onRetry: (error: Error) => void
 }
@@ -33,7 +35,7 @@ type Operation<Result> = (callback: Callback<Result>, attempt: number) => void
 
 export class RetryingProducer extends Producer {
   readonly #policy: RetryPolicy
-  /** The library picks the broker that it asks for metadata by this number, so one that hangs is not asked every time. */
+  /** The library uses this count to pick the broker for metadata requests, so a hung broker is not asked every time. */
   #failures = 0
 
   constructor(options: ProducerOptions<Buffer, Buffer, Buffer, Buffer>, policy: RetryPolicy) {
@@ -69,7 +71,10 @@ export class RetryingProducer extends Producer {
   }
 }
 
-/** As Kafka classifies the broker's error code; without one, a connection that failed or timed out. */
+/**
+ * Follows Kafka's classification of the broker's error code. Without an error code, a failed or timed-out connection is
+ * retriable.
+ */
 function isRetriable(error: Error): boolean {
   const all = everyError(error)
   const refusal = all.findLast(each => each instanceof ProtocolError)

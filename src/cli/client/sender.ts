@@ -1,7 +1,7 @@
 /**
- * Sends batches and keeps the account of what was acknowledged. A partition's batch is taken as a whole or not at all, so
- * what the account says is exact; one that is too large for the broker is cut in two. With acks=all the client's producer is
- * idempotent: a retry leaves nothing twice.
+ * Sends batches and counts the acknowledged records. The broker accepts a partition's batch as a whole or not at all,
+ * so the count is exact. A batch that is too large for the broker is split in two. With acks=all the producer is
+ * idempotent, so a retry writes no duplicates.
  */
 import type { MessageToProduce } from '@platformatic/kafka'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -30,7 +30,7 @@ type Retries = Omit<RetryPolicy, 'leftMs'>
 
 interface Account {
   count: number
-  /** -1 where nothing is acknowledged. */
+  /** The first acknowledged offset, or -1 if there is none. */
   first: number
   last: number
 }
@@ -43,11 +43,12 @@ export class Sender implements AsyncDisposable {
   readonly #accounts = new Map<number, Account>()
   #deadlineMs = 0
   #acknowledged = 0
-  /** Sent, and nobody said what became of them. */
+  /** The number of records that were sent but whose outcome is unknown. */
   #unknown = 0
 
   static async open(cluster: Cluster, topic: string, settings: SendSettings, retries: Retries): Promise<Sender> {
-    // With every broker of the cluster, so that a new leader is found while those of --brokers are down.
+    // Bootstrap from every broker of the cluster, so that a new leader is found while the brokers in `--brokers` are
+    // down.
     return new Sender([...cluster.addresses, ...(await cluster.nodes())], topic, settings, retries)
   }
 
@@ -72,7 +73,7 @@ export class Sender implements AsyncDisposable {
     return this.#acknowledged
   }
 
-  /** Resolves when all of it is acknowledged; after a rejection the account says what was. */
+  /** Resolves when all records are acknowledged. After a rejection, `summary()` reports which records were. */
   async send(records: readonly OutgoingRecord[]): Promise<void> {
     this.#deadlineMs = performance.now() + this.#deliveryMsMax
     const batches = [...Map.groupBy(records, ({ partition }) => partition)]
@@ -107,7 +108,10 @@ export class Sender implements AsyncDisposable {
     this.#acknowledged += count
   }
 
-  /** `3 records acknowledged: tides [0] offsets 0 to 2`, with how many more may have arrived where that is not known. */
+  /**
+   * Example: `3 records acknowledged: tides [0] offsets 0 to 2`. Adds the number of records whose outcome is unknown,
+   * if any.
+   */
   summary(): string {
     const what = this.#acks === '0' ? 'sent without acknowledgement' : 'acknowledged'
     const parts = [...this.#accounts]
@@ -125,7 +129,7 @@ export class Sender implements AsyncDisposable {
 
 const placesMax = 8
 
-/** One of the tries ended without an answer, or with one that leaves it open. */
+/** Whether the batch may have been written: an attempt got no response, or an error that leaves the outcome open. */
 function mayHaveArrived(error: unknown): boolean {
   return everyError(error).some(each => {
     const { apiId, code } = each as { apiId?: unknown; code?: unknown }
@@ -145,7 +149,7 @@ function messageOf(topic: string, { key, value, headers, partition }: OutgoingRe
     partition,
     ...(key === null ? {} : { key }),
     ...(value === null ? {} : { value }),
-    // Buffers are keys of their own, each: so that a name may come twice.
+    // Each Buffer is a distinct Map key, so a header name may occur twice.
     ...(headers.length === 0
       ? {}
       : { headers: new Map(headers.map(([name, each]) => [Buffer.from(name), Buffer.from(each)])) }),

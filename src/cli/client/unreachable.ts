@@ -1,4 +1,4 @@
-/** Why a command could not connect to a broker or log in, with what to do and the exit code. */
+/** Turns a failure to connect or authenticate to a broker into an error with advice and an exit code. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { CliError, everyError, failureOf } from '../terminal/failure.ts'
@@ -15,7 +15,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
   const refusal = loginRefusal(error) ?? certificateRefusal(error)
   if (refusal !== null) return new CliError(exitCodes.denied, `${where}: ${refusal}`)
   const isCutOff = codes.some(code => /^(?:PLT_KFK_(?:NETWORK|TIMEOUT)|ECONNRESET|EPIPE)$/.test(String(code)))
-  // The messages are those of `broker-ask.ts`.
+  // `broker-ask.ts` throws the errors with these two messages.
   if (isCutOff || everyError(error).some(({ message }) => message === 'closed' || message === 'no answer')) {
     return new CliError(
       exitCodes.unreachable,
@@ -25,7 +25,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
   return failureOf(error, `broker ${where}`)
 }
 
-/** In the broker's words; null where it refused no login. */
+/** Returns the broker's reason for rejecting the credentials, or null if the error is not an authentication failure. */
 function loginRefusal(error: unknown): string | null {
   const refused = everyError(error).find(each => (each as { code?: unknown }).code === 'PLT_KFK_AUTHENTICATION')
   if (refused === undefined) return null

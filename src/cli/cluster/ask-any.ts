@@ -1,4 +1,4 @@
-/** Sends one of tidelog's own requests to the first broker that responds at all. */
+/** Sends one of tidelog's own requests to the first broker that responds. */
 import { exitCodes } from '../../base/errors.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { addressText } from '../../platform/sockets/address.ts'
@@ -13,11 +13,11 @@ import { CliError } from '../terminal/failure.ts'
 interface Asking {
   readonly brokers: string
   readonly waitMs: number
-  /** A node that is asked only if no other is known. */
+  /** The request goes to this node only if no other node is known. */
   readonly avoid?: number
 }
 
-/** The request may have been carried out. */
+/** The broker did not respond. It may still have carried out the request. */
 export class NoResponse extends CliError {
   constructor() {
     super(exitCodes.runtime, 'the broker did not respond: it is not tidelog, is an older release, or has stopped')

@@ -1,4 +1,7 @@
-/** `tidelog cluster`: what can be said to it. What each word does is in files of their own, loaded when it is used. */
+/**
+ * Defines the subcommands and options of `tidelog cluster`. Each subcommand is implemented in its own file, which is
+ * loaded on use.
+ */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { logLevels } from '../../server/settings/settings.ts'
 import { brokersOption, httpOption, outputOption, verb } from '../terminal/options.ts'

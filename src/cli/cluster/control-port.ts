@@ -1,6 +1,7 @@
 /**
- * How `cluster add` reaches the `cluster start` that runs a directory: one line of JSON each way, on a loopback port. The port and a
- * token are in a file that only its owner can read, so other users of the machine cannot have processes started.
+ * The channel from `cluster add` to the `cluster start` process of a data directory: one line of JSON each way, on a
+ * loopback port. The port and a token are in a file that only its owner can read, so other users of the machine cannot
+ * make it start processes.
  */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -19,7 +20,7 @@ export interface AddedNode extends LocalNode {
 type Response = { readonly node: AddedNode } | { readonly exitCode: CliError['exitCode']; readonly message: string }
 
 export interface ControlPort extends Disposable {
-  /** Writes the file. */
+  /** Writes the file with the port and the token. */
   publish(): void
 }
 
@@ -84,7 +85,7 @@ async function connectTo(dataDir: string, wishes: NodeWishes): Promise<Socket> {
   }
 }
 
-/** Null where the other side sends no line of JSON. */
+/** Returns null if the other side sends no valid line of JSON. */
 function readLine(socket: Socket): Promise<unknown> {
   return new Promise(resolve => {
     let text = ''

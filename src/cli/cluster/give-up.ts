@@ -1,4 +1,7 @@
-/** `cluster give-up`: lists the records of which no replica is left or all are corrupt, and gives them up with `--accept-data-loss`. */
+/**
+ * `cluster give-up`: lists the offset ranges whose replicas are all lost or corrupt, and gives them up with
+ * `--accept-data-loss`.
+ */
 import { exitCodes } from '../../base/errors.ts'
 import { giveUpApi } from '../../broker/internal/give-up.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -13,7 +16,7 @@ interface Flags extends BrokerFlags, OutputFlags {
   readonly acceptDataLoss?: boolean
 }
 
-/** Thousands of partitions may each take a command. */
+/** Long, because thousands of partitions may each need a metadata command. */
 const answerMsMax = 300_000
 
 const exitCodeOf: Readonly<Record<string, number>> = {
@@ -61,7 +64,7 @@ export async function giveUp(flags: Flags): Promise<void> {
   if (last !== undefined) throw new CliError(exitCodes.unhealthy, last)
 }
 
-/** For a range that this call cannot give up. */
+/** Advice to the operator for a range that this call cannot give up. */
 function nextStep({ topic, partition, end, corrupt }: Row): string {
   const [name, flags] = [`${topic}-${partition}`, `--topic ${topic} --partition ${partition}`]
   if (!corrupt) return printable(`the open segment of ${name} is lost; run tidelog cluster recover ${flags}`)

@@ -1,4 +1,4 @@
-/** Where the nodes of a cluster on this machine listen and keep their data: each kind of port goes up by one from node to node. */
+/** The ports and data directories of a local cluster's nodes. Each kind of port increases by one from node to node. */
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -6,20 +6,20 @@ import { tableOf } from '../terminal/output.ts'
 
 export interface LayoutOptions {
   readonly nodes: number
-  /** Of Kafka's protocol, at the first node. */
+  /** The first node's Kafka port. */
   readonly basePort: number
-  /** Likewise; null for the ports a hundred, two hundred and three hundred above Kafka's. */
+  /** The first node's text, HTTP and peer ports. Null means the Kafka port plus 100, 200 and 300 respectively. */
   readonly textPort: number | 'off' | null
   readonly httpPort: number | 'off' | null
   readonly peerPort: number | null
   readonly dataDir: string
 }
 
-/** A node of the cluster as it is started. */
+/** The id, ports and data directory with which a local node is started. */
 export interface LocalNode {
   readonly nodeId: number
   readonly kafka: number
-  /** Null: that door is closed. */
+  /** Null if the listener is disabled. */
   readonly text: number | null
   readonly http: number | null
   readonly peer: number
@@ -80,16 +80,17 @@ function refuseImpossible(nodes: readonly LocalNode[]): void {
   }
 }
 
-/** What a founder is started with. */
+/** The command-line arguments for one of the nodes that found the cluster. */
 export function startWords(node: LocalNode, founders: readonly LocalNode[], more: readonly string[]): string[] {
   const peers = founders.map(each => `${each.nodeId}@localhost:${each.peer}`).join(',')
   return [...wordsOf(node, { peers }), ...more]
 }
 
-/** What a node that was added is started with. */
+/** The command-line arguments for a node that was added to the cluster later. */
 export function joinWords(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
   const others = all.filter(({ nodeId }) => nodeId !== node.nodeId)
-  // The last node of a cluster asks nobody, but only `--join` gives it an inter-node port without a secret.
+  // The last remaining node has no peer to contact, so it names itself: only `--join` gives it an inter-node port
+  // without a secret.
   const join = (others.length > 0 ? others : [node]).map(({ peer }) => `localhost:${peer}`).join(',')
   return [...wordsOf(node, { join, 'peer-port': node.peer }), ...more]
 }
@@ -126,8 +127,8 @@ export function nodeTable(nodes: readonly LocalNode[], pids: ReadonlyMap<number,
 }
 
 /**
- * What is wrong with a directory for a cluster of so many nodes; null when nothing is. `names` are what it holds, `used` those of its
- * folders that are not empty.
+ * Returns why the directory cannot hold a cluster of `nodes` nodes, or null if it can. `names` are the directory's
+ * entries, and `used` are its non-empty subdirectories.
  */
 export function directoryProblem(
   dataDir: string,

@@ -14,9 +14,9 @@ type Status = Awaited<ReturnType<typeof ask>>
 
 const responseMsMax = 60_000
 const pollMs = 250
-/** Between two lines of progress. */
+/** The minimum interval between two progress lines. */
 const progressMs = 2000
-/** A wait outlasts the restart of the broker that it asks, and an election. */
+/** How long `--wait` tolerates failed polls. Long enough for a restart of the polled broker and an election. */
 const silenceMsMax = 60_000
 
 const exitCodeOf: Readonly<Record<string, number>> = {
@@ -75,7 +75,7 @@ const mayPass = (error: unknown) =>
   (error instanceof CliError && (error.exitCode === exitCodes.unreachable || error.exitCode === exitCodes.unhealthy))
 
 async function ask({ brokers }: Flags, nodeId: number, action: DepartureRequest['action'], acceptsDataLoss = false) {
-  // A node that is removed stops before it can respond.
+  // Send a removal to another node, because the removed node stops before it can respond.
   const asking = { brokers, waitMs: responseMsMax, ...(action.startsWith('remove') ? { avoid: nodeId } : {}) }
   const { errorCode, errorMessage, ...status } = await askAny(asking, changeNodeApi, {
     nodeId,

@@ -1,4 +1,4 @@
-/** The nodes of a running `cluster start`: their command lines, and which of them come and go. */
+/** The nodes of a running `cluster start`: builds their command lines, and tracks nodes that are added or removed. */
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,29 +16,35 @@ import { highestIdOf, membersOf, type NodeWishes, nodesMax, type Roster, saveRos
 export interface MembersOptions {
   readonly layout: LayoutOptions
   readonly program: ProcessCommand
-  /** For all nodes. */
+  /** Extra flags for every node. */
   readonly flags: readonly string[]
-  /** Given in turn to the nodes that have none of their own. */
+  /** Assigned round-robin to the nodes that were not given a rack of their own. */
   readonly racks: readonly string[]
-  /** `HOST:PORT` that all brokers advertise; null for each its own. */
+  /** The `HOST:PORT` that all brokers advertise. Null if each broker advertises its own address. */
   readonly oneAddress: string | null
 }
 
 export const joinMsMax = 60_000
 const askMsMax = 5_000
 
-/** The two messages with which a node stops after its removal: it has read the metadata, or another node has refused it. */
+/**
+ * Matches the two messages with which a removed node stops: it read its removal in the metadata, or another node
+ * refused it.
+ */
 const removalText = /this node was removed|was removed from the cluster and stops/
 
 export class Members {
   readonly #options: MembersOptions
   #roster: Roster
-  /** The last line of each node that is not part of its log, or is a fatal one. */
+  /** For each node, its last output line that is either a fatal log entry or not a log entry at all. */
   readonly #lastWords = new Map<number, string>()
-  /** Added nodes that were never ready. Each is told null when it is, or why it failed. */
+  /**
+   * Added nodes that have not been ready yet. The callback gets null when the node is ready, or the reason why it
+   * failed.
+   */
   readonly #joining = new Map<number, (failure: string | null) => void>()
   readonly #ready = new Set<number>()
-  /** Ids are chosen one at a time. */
+  /** Serializes additions, so that node ids are chosen one at a time. */
   #turn: Promise<unknown> = Promise.resolve()
 
   constructor(options: MembersOptions, roster: Roster) {
@@ -50,7 +56,10 @@ export class Members {
     return membersOf(this.#roster).map(nodeId => this.#placeOf(nodeId))
   }
 
-  /** Those that get the clients of the one address. While none is ready, a node may still serve `cluster recover`. */
+  /**
+   * The load balancer's targets: the ready brokers. If none is ready, all brokers, because one may still serve `cluster
+   * recover`.
+   */
   get balanced(): readonly LocalNode[] {
     const brokers = this.nodes.filter(node => this.#isBroker(node))
     const ready = brokers.filter(({ nodeId }) => this.#ready.has(nodeId))
@@ -71,7 +80,7 @@ export class Members {
     return [...program, ...startWords(node, layOut({ ...layout, nodes: this.#roster.founders }), more)]
   }
 
-  /** Resolves when the node serves clients. */
+  /** Adds a node. Resolves when the node serves clients. */
   async add(wishes: NodeWishes, addProcess: AddProcess): Promise<AddedNode> {
     const enrolled = this.#turn.then(() => this.#enroll(wishes))
     this.#turn = enrolled.catch(() => undefined)
@@ -100,7 +109,7 @@ export class Members {
     this.#joining.delete(nodeId)
   }
 
-  /** Returns why the node is no member any more; null if it still is one. */
+  /** Handles a node's exit. Returns why the node is no longer a member, or null if it still is one. */
   onEnded(nodeId: number, code: number | null): string | null {
     const lastWords = this.#lastWords.get(nodeId) ?? ''
     this.#lastWords.delete(nodeId)
@@ -116,7 +125,7 @@ export class Members {
     this.#joining.delete(nodeId)
     tell(lastWords.replace(/^tidelog: /, ''))
     const { dataDir } = this.#placeOf(nodeId)
-    // With an identity the cluster knows it, and a later start must run it.
+    // If the node has an identity file, the cluster knows it, and a later `cluster start` must run it.
     if (existsSync(join(dataDir, 'identity'))) return null
     rmSync(dataDir, { recursive: true, force: true })
     this.#save({ ...this.#roster, added: added.filter(node => node.nodeId !== nodeId) })
@@ -136,7 +145,10 @@ export class Members {
     return node
   }
 
-  /** A node that somebody has started with `--join` must not be replaced. False also where the cluster does not tell. */
+  /**
+   * Whether the cluster already has a node with this id. A node that the operator started with `--join` must not be
+   * replaced. Also returns false if the cluster does not respond.
+   */
   async #isKnown(nodeId: number): Promise<boolean> {
     const { askAny } = await import('./ask-any.ts')
     const asking = { brokers: this.nodes.map(({ kafka }) => `localhost:${kafka}`).join(','), waitMs: askMsMax }

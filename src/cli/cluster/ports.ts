@@ -1,9 +1,11 @@
-/** Whether processes that are about to start can have their ports, so that this is said before any of them is there. */
+/**
+ * Checks that the ports of processes about to start are free, so that a conflict is reported before any process starts.
+ */
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { bind, isTaken, type WantedPort } from '../../platform/sockets/bind.ts'
 import { type Door, type LocalNode, portOptions } from './layout.ts'
 
-/** Every port must be free. An error names the option that the port comes from. */
+/** Throws unless every port is free. The error names the option that the port comes from. */
 export async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
   for (const node of nodes) {
     for (const [door, portOption] of Object.entries(portOptions)) {
@@ -13,7 +15,7 @@ export async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
   }
 }
 
-/** Gives back the port; throws `LISTEN` where somebody else has it. */
+/** Binds the port, releases it and returns its number. Throws `LISTEN` if the port is in use. */
 export async function tryPort(wanted: WantedPort): Promise<number> {
   const servers = await bind({ ...wanted, server: () => createServer() })
   const { port } = servers[0]!.address() as AddressInfo
@@ -21,7 +23,7 @@ export async function tryPort(wanted: WantedPort): Promise<number> {
   return port
 }
 
-/** The first free one from there on. */
+/** Returns the first free port at or above `wanted.port` that is not in `taken`. */
 export async function firstFreePort(wanted: WantedPort, taken: ReadonlySet<number> = new Set()): Promise<number> {
   for (let port = wanted.port; ; port++) {
     if (taken.has(port)) continue

@@ -1,10 +1,13 @@
-/** A cluster's problems as they are printed. Every node may report the same long reason for having stopped using the object store. */
+/**
+ * Formats a cluster's problems for printing. Nodes that stopped using the object store for the same reason share one
+ * line, because every node may report the same long reason.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { nodesText } from '../../engine/api/cluster-findings.ts'
 
 export interface ProblemLine {
   readonly line: string
-  /** For the error that follows the report. */
+  /** The short form, for the error message that follows the report. */
   readonly summary: string
 }
 

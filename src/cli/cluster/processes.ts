@@ -1,6 +1,6 @@
 /**
- * Performs what the supervisor decides: processes, timers, signals, and what people see of it. A node's own words come on standard
- * error, with its number before them.
+ * The driver for `supervisor.ts`: performs its effects with processes, timers, signals and messages to the user. Each
+ * node's own output goes to standard error, prefixed with its node id.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -10,43 +10,46 @@ import { newSupervisor, type SupervisorEffect, type SupervisorEvent, step } from
 /** A program and its arguments. */
 export type ProcessCommand = readonly [string, ...string[]]
 
-/** Starts one more node and returns its process id; null during a stop. */
+/** Starts one more node and returns its process id. Returns null if the cluster is stopping. */
 export type AddProcess = (node: number, command: ProcessCommand) => number | null
 
 export interface ProcessesOptions {
-  /** By the node's number. */
+  /** The command of each node, by node id. */
   readonly commands: ReadonlyMap<number, ProcessCommand>
   readonly restarts: boolean
-  /** As of a `Supervisor`. */
+  /** How many nodes may fail permanently during startup. See `Supervisor.mayLack`. */
   readonly mayLack?: number
   readonly environmentOf: (node: number) => NodeJS.ProcessEnv
-  /** A line of a node; null: they write where this process does. */
+  /** Receives each output line of a node. If null, the nodes write to this process's standard error. */
   readonly onLine: ((node: number, line: string) => void) | null
-  /** The line by which a node says that clients are served. */
+  /** Receives the line with which a node announces that it serves clients. */
   readonly onReady?: (node: number, line: string) => void
-  /** Returns why the node has left the cluster, or null if it has not. */
+  /** Called when a node exits. Returns why the node has left the cluster, or null if it has not. */
   readonly onEnded?: (node: number, code: number | null) => string | null
-  /** Something that a node has sent over its channel. */
+  /** Receives a message that a node sent over its IPC channel. */
   readonly onMessage?: (message: unknown) => void
-  /** Of the cluster as a whole. */
+  /** Prints a status message about the cluster as a whole. */
   readonly say: (text: string) => void
-  /** Every node has a process: for the first time. */
+  /** Called once, when the processes of all nodes have been spawned. */
   readonly onStarted: (pids: ReadonlyMap<number, number>, add: AddProcess) => void
-  /** Every node is ready; `again` where that was so before. */
+  /** Called when all nodes are ready. `again` is true if they have all been ready before. */
   readonly onWhole: (again: boolean) => void
 }
 
 const readyLine = /^tidelog ready /
 
-/** Told to nodes so that none outlives whoever runs it: see `stop-signal.ts`. */
+/** Makes each node stop when its parent process ends. See `stop-signal.ts`. */
 const environment = { TIDELOG_STOPS_WITH_PARENT: '1' }
 
-/** This very program, as it was started. */
+/** The command that started this program, without its arguments. */
 export function ownProgram(): ProcessCommand {
   return [process.execPath, ...process.execArgv, process.argv[1] as string]
 }
 
-/** Runs the nodes until the end of all; `stopped` gives an event for each time that somebody asks for it. */
+/**
+ * Runs the nodes until all have exited, and resolves to the exit code. `onStop` registers a callback that must be
+ * called for each stop request.
+ */
 export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void) => void): Promise<number> {
   const supervisor = newSupervisor([...options.commands.keys()], options.restarts, options.mayLack)
   const commands = new Map(options.commands)
@@ -101,7 +104,8 @@ function start(options: ProcessesOptions, node: number, happen: (event: Supervis
   const child = spawn(file, words, {
     env: { ...environmentOf(node), ...environment },
     stdio: ['ignore', 'pipe', onLine === null ? 'inherit' : 'pipe', 'ipc'],
-    // A Ctrl-C goes to all that the terminal runs, and a node takes a second signal for impatience.
+    // Use a separate process group. Otherwise Ctrl-C would reach the node directly, and the node would treat the
+    // supervisor's signal as a second one and skip its graceful shutdown.
     detached: process.platform !== 'win32',
   })
   const { stdout, stderr } = child as { readonly stdout: Readable; readonly stderr: Readable | null }
@@ -113,7 +117,7 @@ function start(options: ProcessesOptions, node: number, happen: (event: Supervis
     happen({ type: 'ready', node })
   })
   if (onMessage !== undefined) child.on('message', onMessage)
-  // Closed when it has ended and its last words are read.
+  // Use `close` for the exit: it fires after the process has ended and all its output has been read.
   child.on('error', error => line(error.message))
   child.on('close', (code, signal) => {
     const whyLeft = onEnded?.(node, code) ?? null

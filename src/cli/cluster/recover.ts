@@ -20,7 +20,7 @@ interface RecoverFlags extends BrokerFlags, OutputFlags {
 
 type Loss = RecoverResponse['losses'][number]
 
-/** The node waits for the other survivors, and for its disk. */
+/** Long, because the node waits for the other surviving nodes and for its disk. */
 const responseMsMax = 90_000
 
 export async function recoverCluster(flags: RecoverFlags): Promise<void> {
@@ -37,7 +37,8 @@ export async function recoverCluster(flags: RecoverFlags): Promise<void> {
       table: () => planText(response, topic === null),
     })
   }
-  // People see the plan before it is carried out; a program gets one document, which says whether it was.
+  // Table output shows the plan before it is carried out. The other formats print a single document, which says whether
+  // it was carried out.
   const isForPeople = flags.output === 'table'
   if (!acceptDataLoss || isForPeople) await shown(plan, false)
   if (!acceptDataLoss) return note('nothing was changed; add --accept-data-loss to carry out this plan')
@@ -56,7 +57,7 @@ export async function recoverCluster(flags: RecoverFlags): Promise<void> {
   note(`done; ${next} tidelog cluster health --wait 10m`)
 }
 
-/** From the first node that has one: the list may name lost nodes too. */
+/** Gets the plan from the first node that can provide one. The address list may include lost nodes. */
 async function askForPlan(addresses: readonly Address[], request: RecoverRequest) {
   const failures: string[] = []
   let refusal: CliError | null = null
@@ -123,10 +124,13 @@ export function planText(
   return `${lines.join('\n')}\n${losses.length === 0 ? '' : `\n${table}`}${leftOut === 0 ? '' : `and ${leftOut} more\n`}`
 }
 
-/** `count`: the partitions that it stands for. */
+/** `count` is the number of partitions that the row stands for. */
 type Row = Loss & { readonly count: number }
 
-/** Most partitions of the internal topics were never written. Those with no known record share a row, so that they hide no real loss. */
+/**
+ * Most partitions of the internal topics were never written. Those without any known record share one row, so that they
+ * do not bury a real loss.
+ */
 function rowsOf(losses: readonly Loss[]): Row[] {
   const isBlank = ({ topic, from, to }: Loss) => isInternalTopic(topic) && from === 0 && to < 0
   const groups = Map.groupBy(losses, (loss, index) => (isBlank(loss) ? `${loss.topic} ${loss.kind}` : index))

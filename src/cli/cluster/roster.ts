@@ -1,23 +1,23 @@
 /**
- * Which nodes a cluster on this machine has. The founders are counted by `--nodes`. Once a node was added or removed, the file
- * `cluster.json` beside the data directories says so, and later starts follow it.
+ * The membership of a local cluster. `--nodes` gives the number of founding nodes. Once a node has been added or
+ * removed, the file `cluster.json` next to the data directories records the membership, and later starts use it.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
 
-/** More are no help to a Raft group, and none to a laptop. */
+/** More nodes would help neither a Raft group nor a laptop. */
 export const nodesMax = 9
 
 export interface NodeWishes {
   readonly rack?: string
-  /** As `tidelog start --roles` takes them. */
+  /** In the syntax of `tidelog start --roles`. */
   readonly roles?: string
 }
 
 export interface Roster {
-  /** They have the ids from 1 on. */
+  /** The number of founding nodes. Their ids count up from 1. */
   readonly founders: number
   readonly added: readonly (NodeWishes & { readonly nodeId: number })[]
   readonly removed: readonly number[]
@@ -32,10 +32,10 @@ export function membersOf({ founders, added, removed }: Roster): number[] {
   return all.filter(nodeId => !removed.includes(nodeId))
 }
 
-/** Removed nodes count too: no id is used twice. */
+/** Includes removed nodes, because a node id is never reused. */
 export const highestIdOf = ({ founders, added }: Roster) => Math.max(founders, ...added.map(({ nodeId }) => nodeId))
 
-/** Null where there is no file. */
+/** Returns null if the file does not exist. */
 export function loadRoster(dataDir: string): Roster | null {
   try {
     const roster = JSON.parse(readFileSync(pathIn(dataDir), 'utf8').trimStart()) as Roster

@@ -1,4 +1,4 @@
-/** `cluster info` and `cluster health`: what `/api/v1/cluster` of any node says, for people and scripts. */
+/** `cluster info` and `cluster health`: print any node's `/api/v1/cluster` response, for people and scripts. */
 import { bytesText } from '../../base/bytes-text.ts'
 import { exitCodes } from '../../base/errors.ts'
 import type { Survival, Tolerance } from '../../engine/health/survival.ts'
@@ -54,7 +54,7 @@ interface ClusterFacts {
   readonly partitions: { readonly total: number }
   readonly problems: readonly { readonly code: string; readonly message: string }[]
   readonly affected: readonly Affected[]
-  /** These are left out by older brokers. */
+  /** Older brokers leave out this field and the following ones. */
   readonly notes?: readonly { readonly code: string; readonly message: string }[]
   readonly missingBytes?: number
   readonly survives?: Survival
@@ -116,7 +116,7 @@ function isCluster(answer: unknown): answer is ClusterFacts {
 
 const colours = { healthy: 'green', degraded: 'yellow', failing: 'red' } as const
 
-/** The cluster in a line, and one for each problem and each note. */
+/** One summary line for the cluster, then one line for each problem and each note. */
 function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: ClusterFacts): string {
   const colour = colours[status as keyof typeof colours] ?? 'bold'
   const facts = `${counted(nodes.length, 'node')}, ${counted(partitions.total, 'partition')}`
@@ -126,7 +126,10 @@ function headOf({ clusterId, status, nodes, partitions, problems, notes = [] }: 
   return lines.map(line => `${line}\n`).join('')
 }
 
-/** Machines are named only where they survive less than nodes do. */
+/**
+ * Prints how many failures the metadata and the records tolerate. Machines are listed only if fewer machine failures
+ * than node failures are tolerated.
+ */
 export function survivalLines(survives: Survival | null): string {
   const line = (what: string, tolerance: Tolerance | null) => {
     if (tolerance === null) return ''
@@ -188,7 +191,10 @@ function nodeTable(nodes: readonly ShownNode[]): string {
 
 const rowsOfOneCauseMax = 10
 
-/** A missing volume affects many partitions alike, and their rows would push the cause off the screen. */
+/**
+ * Limits the table if the cause is a missing volume. That affects many partitions in the same way, and their rows would
+ * push the cause off the screen.
+ */
 export function affectedText({ affected, problems }: Pick<ClusterFacts, 'affected' | 'problems'>): string {
   if (affected.length <= rowsOfOneCauseMax || problems[0]?.code !== 'VOLUME_NEEDED') return affectedTable(affected)
   return `${affectedTable(affected.slice(0, rowsOfOneCauseMax))}and more; --output json lists ${affected.length}\n`

@@ -1,4 +1,7 @@
-/** `tidelog cluster start`: several nodes on this machine, each a process of its own, as they would be on machines of their own. */
+/**
+ * `tidelog cluster start`: runs several nodes on this machine, each in its own process, as they would run on separate
+ * machines.
+ */
 import { randomInt } from 'node:crypto'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -21,7 +24,7 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
   readonly textPort?: number | 'off'
   readonly httpPort?: number | 'off'
   readonly peerPort?: number
-  /** True for the default port. */
+  /** The port of the shared address, or true for the default port. */
   readonly oneAddress?: number | true
   readonly restart: boolean
   readonly store?: string
@@ -32,7 +35,9 @@ export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'htt
   readonly logLevel: LogLevel
 }
 
-/** Returns the exit code when all nodes have ended. `program` is what a node runs, for tests. */
+/**
+ * Returns the exit code after all nodes have exited. Tests pass `program` to replace the command that the nodes run.
+ */
 export async function startCluster(flags: ClusterStartFlags, program = ownProgram()): Promise<number> {
   const startedMs = performance.now()
   const { dataDir } = flags
@@ -46,7 +51,7 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   const changed = await changedRoster(flags)
   const roster = changed ?? foundingRoster(flags.nodes)
   const ports = { textPort: flags.textPort ?? null, httpPort: flags.httpPort ?? null, peerPort: flags.peerPort ?? null }
-  // Before the nodes' ports are checked, so that none of them is the same.
+  // Bind the balancer's port before the nodes' ports are checked, so that the check detects a clash with it.
   await using balancer = await openBalancer(flags)
   const oneAddress = addressOf(balancer?.port ?? null)
   const layout = await findRoom({ ...flags, ...ports }, roster)
@@ -94,21 +99,24 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   return await runProcesses(options, ask => onStopSignals(ask))
 }
 
-/** These cannot be the same for all nodes. */
+/** Environment variables that the nodes do not inherit, because they cannot be the same for all nodes. */
 const ofOneNode = ['TIDELOG_ADVERTISE', 'TIDELOG_PEER_HOST', 'TIDELOG_PEER_PORT', 'TIDELOG_PEER_ADVERTISE']
 const environmentOf = () =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofOneNode.includes(name)))
 
-/** Whoever waited for it may be gone; that ends nothing. */
+/** Ignores write errors: the reader of standard output may have exited, and that must not stop the cluster. */
 function print(text: string): void {
   write(text).catch(() => undefined)
 }
 
-// Ports and folders.
+// How many random base ports are tried.
 
 const attemptsMax = 50
 
-/** The system gives these to nobody: not while the nodes are on their way, nor while one is started again. */
+/**
+ * The range for random base ports. The OS assigns no ephemeral ports from it, so the ports stay free while nodes start
+ * or restart.
+ */
 const portsOfNobody = [10_000, 19_000] as const
 
 async function openBalancer({ oneAddress, basePort }: ClusterStartFlags): Promise<TcpBalancer | null> {
@@ -118,7 +126,7 @@ async function openBalancer({ oneAddress, basePort }: ClusterStartFlags): Promis
   return TcpBalancer.open({ host: 'localhost', port, portOption: 'one-address' })
 }
 
-/** Base port 0 looks for free ports. */
+/** Returns a layout whose ports are all free. With base port 0, searches for free ports. */
 async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutOptions> {
   const members = membersOf(roster)
   const check = async (layout: LayoutOptions) => {
@@ -129,7 +137,7 @@ async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutO
   if (options.basePort !== 0) return check(options)
   for (let attempt = 1; ; attempt++) {
     try {
-      // It may come to ports that another option names.
+      // A random base port may also clash with ports that another option names. That is retried too.
       return await check({ ...options, basePort: randomInt(...portsOfNobody) })
     } catch (error) {
       if (attempt === attemptsMax) throw error
@@ -137,7 +145,10 @@ async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutO
   }
 }
 
-/** Null unless nodes were added or removed. Whoever has deleted the data of all nodes begins anew, unless they are stateless. */
+/**
+ * Returns the saved roster, or null if no node was ever added or removed. Also returns null if the data of all nodes
+ * was deleted and they are not stateless: the cluster then starts anew.
+ */
 async function changedRoster({ dataDir, nodes, stateless }: ClusterStartFlags): Promise<Roster | null> {
   const roster = loadRoster(dataDir)
   if (roster === null || (stateless !== true && (await usedFolders(dataDir)).length === 0)) return null
@@ -149,7 +160,10 @@ async function changedRoster({ dataDir, nodes, stateless }: ClusterStartFlags): 
   )
 }
 
-/** Made before any node is started: without a roster, their number says how many nodes the cluster has. */
+/**
+ * Creates the nodes' data directories before any node starts. Without a roster file, the number of directories records
+ * the cluster's size.
+ */
 async function takeFolders(dataDir: string, roster: Roster, isUnchanged: boolean, isStateless: boolean): Promise<void> {
   await makeDataDir(dataDir)
   if (isUnchanged) {
@@ -170,9 +184,12 @@ async function usedFolders(dataDir: string): Promise<string[]> {
   return used
 }
 
-// What the nodes say.
+// Output of the nodes.
 
-/** On a terminal as each node would show it there. */
+/**
+ * Returns a function that prints a node's line, prefixed with its id. On a terminal, log entries are pretty-printed as
+ * the node itself would print them.
+ */
 async function lineWriter(): Promise<(node: number, line: string) => void> {
   const forPeople = process.stderr.isTTY ? await prettyLine() : (line: string) => line
   process.stderr.on('error', () => undefined)

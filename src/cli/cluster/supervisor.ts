@@ -1,10 +1,12 @@
 /**
- * Keeps the processes of a local cluster running, as one pure step: what happened to them comes in, what is to be done comes out.
+ * A pure state machine that keeps the processes of a local cluster running. It takes process events and returns
+ * effects.
  *
  *     starting ── ready line ──▶ ready ── ends ──▶ resting ── a second ──▶ starting …
- *                                          └──▶ given up: what it ended with would come again, or nobody wants it back
+ *                                          └──▶ given up: the same error would recur, or restarts are disabled
  *
- * A stop asks all nodes at once. Who has not ended when the time for it is over is killed: what it acknowledged is on its disk.
+ * A stop signals all nodes at once. A node that has not exited by the timeout is killed. That is safe, because the
+ * records it acknowledged are on its disk.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { exitCodes } from '../../base/errors.ts'
@@ -14,18 +16,18 @@ export type Phase = 'starting' | 'ready' | 'resting' | 'given up'
 
 interface Supervised {
   phase: Phase
-  /** Ends in a row without having been ready. */
+  /** The number of consecutive exits before becoming ready. */
   failures: number
-  /** It was added, and has not been ready yet. */
+  /** The node was added to the running cluster and has not been ready yet. */
   isNew?: boolean
 }
 
 export interface Supervisor {
   readonly nodes: Map<number, Supervised>
   readonly restarts: boolean
-  /** How many nodes may be given up at the start while the others go on. */
+  /** How many nodes may fail permanently during startup without stopping the others. */
   readonly mayLack: number
-  /** All nodes were ready at some time. */
+  /** Whether all nodes have been ready at least once. */
   wasWhole: boolean
   isStopping: boolean
   exitCode: number
@@ -33,28 +35,28 @@ export interface Supervisor {
 
 export type SupervisorEvent =
   | { readonly type: 'start' }
-  /** The node's line says that clients are served. */
+  /** The node printed its ready line: it serves clients. */
   | { readonly type: 'ready'; readonly node: number }
   | {
       readonly type: 'ended'
       readonly node: number
       readonly code: number | null
       readonly signal: string | null
-      /** The node is no member any more, and its end is no failure. */
+      /** Set if the node is no longer a member. Its exit is then not a failure. */
       readonly whyLeft?: string
     }
   | { readonly type: 'add'; readonly node: number }
   | { readonly type: 'rested'; readonly node: number }
   | { readonly type: 'stop' }
-  /** The time for a stop is over, or somebody asked for it again. */
+  /** The stop timed out, or the user requested a stop a second time. */
   | { readonly type: 'stop now' }
 
 export type SupervisorEffect =
   | { readonly do: 'spawn'; readonly node: number }
   | { readonly do: 'ask to stop' | 'kill'; readonly node: number }
-  /** Comes back as `rested`. */
+  /** Starts the restart delay. The driver sends the event `rested` after `ms`. */
   | { readonly do: 'rest'; readonly node: number; readonly ms: number }
-  /** Comes back as `stop now`. */
+  /** Starts the stop timeout. The driver sends the event `stop now` after `ms`. */
   | { readonly do: 'limit the stop'; readonly ms: number }
   | { readonly do: 'say'; readonly text: string }
   /** All nodes are ready: for the first time, or again. */
@@ -63,10 +65,10 @@ export type SupervisorEffect =
 
 export const restMs = 1_000
 export const restMsMax = 30_000
-/** More than a node takes for what is in flight. */
+/** The stop timeout. Longer than a node needs to finish its in-flight requests. */
 export const stopMsMax = 15_000
 
-/** Started again, a node would end with these again: a setting, a damaged directory, a broken disk. */
+/** Exit codes that a restart would repeat: an invalid setting, a damaged data directory, a broken disk. */
 const lasting: ReadonlySet<number | null> = new Set([exitCodes.usage, exitCodes.storage, exitCodes.config])
 
 export function newSupervisor(nodes: readonly number[], restarts: boolean, mayLack = 0): Supervisor {
@@ -152,7 +154,7 @@ function onEnded(
   if (lasting.has(code) || !supervisor.restarts) {
     node.phase = 'given up'
     const exitCode = code === null || code === exitCodes.ok ? exitCodes.runtime : code
-    // A cluster that cannot even begin is no use to anybody.
+    // Stop the whole cluster if more than `mayLack` nodes fail before it has ever been ready.
     const givenUp = [...supervisor.nodes.values()].filter(({ phase }) => phase === 'given up').length
     if (!supervisor.wasWhole && givenUp > supervisor.mayLack) {
       const text = `${how} before the cluster was ready, so the other nodes are stopped; see its log above`
@@ -181,7 +183,7 @@ function stop(supervisor: Supervisor, exitCode: number): SupervisorEffect[] {
   return [...asked.map(node => ({ do: 'ask to stop', node }) as const), { do: 'limit the stop', ms: stopMsMax }]
 }
 
-/** Those that have a process. */
+/** The nodes that currently have a process. */
 function running({ nodes }: Supervisor): number[] {
   return [...nodes].flatMap(([id, { phase }]) => (phase === 'starting' || phase === 'ready' ? [id] : []))
 }

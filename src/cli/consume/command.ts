@@ -1,4 +1,4 @@
-/** `tidelog consume`: what can be said to it; `run.ts` does it. */
+/** Defines the arguments and options of `tidelog consume`. The implementation is in `run.ts`. */
 import { type Command, Option } from 'commander'
 import { brokersOption, verb } from '../terminal/options.ts'
 import { outputFormats } from '../terminal/output.ts'
@@ -38,6 +38,6 @@ function isolationOption(): Option {
     'isolation level: only committed records of transactions, or all (default: all; with --group: committed)'
   const option = new Option('--isolation <LEVEL>', about).choices(['committed', 'uncommitted'])
   const choose = option.parseArg!
-  // As other tools say it: read_committed.
+  // Also accept the spelling of other tools, such as `read_committed`.
   return option.argParser((word, before) => choose(word.replace(/^read_/, ''), before))
 }

@@ -1,6 +1,6 @@
 /**
- * How `consume -f` prints a record: kcat's tokens and escapes, compiled once. The pieces are bytes, so that keys and values
- * come out as they were sent, whatever they are.
+ * Formats records for `consume -f`, with kcat's tokens and escapes. The format is compiled once. The output is built as
+ * bytes, so that binary keys and values are printed unchanged.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -9,7 +9,7 @@ export interface ConsumedRecord {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** -1 for none. */
+  /** -1 if the record has no timestamp. */
   readonly timestampMs: number
   readonly key: Buffer | null
   readonly value: Buffer | null
@@ -20,7 +20,7 @@ type Piece = (record: ConsumedRecord) => string | Buffer
 
 const empty = Buffer.alloc(0)
 
-/** Each with what it is for the help. */
+/** The format tokens, each with its help text. */
 export const tokens: Readonly<Record<string, readonly [help: string, piece: Piece]>> = {
   t: ['topic', record => record.topic],
   p: ['partition', record => String(record.partition)],
@@ -54,7 +54,7 @@ export function compileFormat(text: string): (record: ConsumedRecord) => Buffer 
   return record => Buffer.concat(pieces.map(piece => bytesOf(piece(record))))
 }
 
-/** `\t` as a tab, `\x00` as a byte; a backslash before anything else is a backslash. */
+/** Resolves escapes: `\t` becomes a tab, `\x00` a byte. A backslash that starts no known escape is kept. */
 export function unescaped(text: string): Buffer {
   const parts = text.matchAll(/\\x([0-9a-fA-F]{2})|\\(.)|[^\\]+|\\/gs)
   const bytes = Array.from(parts, ([match, hex, escaped]) =>
@@ -80,7 +80,10 @@ function headersText({ headers }: ConsumedRecord): string {
   return headers.map(({ key, value }) => `${key}=${value?.toString() ?? 'NULL'}`).join(',')
 }
 
-/** The documented shape of a record. Bytes that are no UTF-8 come as Base64, under a name that says so. */
+/**
+ * The documented JSON form of a record. Bytes that are not valid UTF-8 are given as Base64, in `keyBase64` or
+ * `valueBase64`.
+ */
 export function recordJson(record: ConsumedRecord) {
   const { topic, partition, offset, timestampMs } = record
   return {
@@ -105,7 +108,10 @@ function named(name: 'key' | 'value', bytes: Buffer | null): Record<string, stri
   }
 }
 
-/** Prints a piece, or the first `count` of it where that was all that is wanted. */
+/**
+ * Prints a chunk of records, or only its first part if `--count` is reached. Returns how many it printed and whether
+ * more are wanted.
+ */
 export type Printer = (
   records: readonly ConsumedRecord[],
 ) => Promise<{ readonly count: number; readonly goesOn: boolean }>

@@ -1,7 +1,10 @@
 /**
- * Reads a topic as a member of a consumer group. What was printed is committed, and nothing else: after a Ctrl-C or `-n` the
- * next member goes on exactly behind the last record that came out; what a pipe took in the second before it was closed (`| head`)
- * comes again, as nobody may have read it. Unless it follows, it leaves the group where each of its partitions ended when it got them.
+ * Reads a topic as a member of a consumer group. Only printed records are committed, so after Ctrl-C or `-n` the next
+ * member resumes right after the last printed record. Records written to a pipe in the second before it closed (`|
+ * head`) are not committed, because they may never have been read.
+ *
+ * Without `--follow`, the member leaves the group once it reaches the end offsets that its partitions had when they
+ * were assigned.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -19,7 +22,7 @@ export interface MemberOptions {
   readonly group: string
   readonly fallback: 'earliest' | 'latest'
   readonly follow: boolean
-  /** Records of transactions only when these are committed. */
+  /** Whether to use the isolation level `read_committed`. */
   readonly isCommitted: boolean
   readonly signal: AbortSignal
   readonly print: Printer
@@ -31,14 +34,17 @@ const piecesMax = 5_000
 const commitEveryMs = 1_000
 const lookEveryMs = 100
 
-/** What this command has printed, whichever member of the group it was meanwhile. */
+/** The command's printing progress, which survives rejoining the group as a new member. */
 interface Printed {
-  /** Behind the last record of each partition. */
+  /** For each partition, the offset after the last printed record. */
   readonly next: Map<number, number>
   records: number
 }
 
-/** Where a broker dies the client gives up: then the command joins again, and goes on behind what it has printed. */
+/**
+ * The client library gives up when a broker dies. The command then rejoins the group and resumes after the records it
+ * has printed.
+ */
 export async function readAsMember(cluster: Cluster, topic: TopicFacts, options: MemberOptions): Promise<void> {
   const printed: Printed = { next: new Map(), records: 0 }
   for (let failures = 0; ; ) {
@@ -87,16 +93,25 @@ class Member {
   readonly #before: Printed
   #stream: Stream | null = null
   readonly #pending: ConsumedRecord[] = []
-  /** Came again and was not printed again: behind the last of each partition. */
+  /**
+   * For each partition, the offset after the last record that was redelivered and skipped because it had already been
+   * printed.
+   */
   readonly #passed = new Map<number, number>()
-  /** What to commit: one behind what was printed, by partition, for each piece that was. */
+  /**
+   * Offsets waiting to be committed. Each entry is one printed chunk, with the offset after its last record in each
+   * partition.
+   */
   #printed: { readonly atMs: number; readonly next: ReadonlyMap<number, number> }[] = []
-  /** When the write began that found the output closed; what a pipe took just before may lie in it unread. */
+  /**
+   * The start time of the write that found the output closed. Records written to the pipe just before may never have
+   * been read.
+   */
   #cutOffMs: number | null = null
   #committedMs = performance.now()
   #failure: Error | null = null
   #wake: () => void = () => undefined
-  /** Ends of the partitions that it has, as they were when it got them; null while that is not known. */
+  /** The end offsets of the assigned partitions at the time of assignment. Null until they have been looked up. */
   #ends: ReadonlyMap<number, number> | null = null
 
   constructor(cluster: Cluster, topic: TopicFacts, consumer: Consumer, options: MemberOptions, before: Printed) {
@@ -133,7 +148,7 @@ class Member {
     }
   }
 
-  /** Commits what was printed, and leaves in order. */
+  /** Commits the printed records and leaves the group gracefully. */
   async leave(): Promise<void> {
     this.#stream?.removeAllListeners('data')
     await this.#stream?.close().catch(() => undefined)
@@ -145,13 +160,13 @@ class Member {
     }
   }
 
-  /** Something came, or a moment has passed. */
+  /** Resolves when a record arrives or after a short poll interval. */
   #arrival(): Promise<void> {
     return new Promise(resolve => {
       const timer = setTimeout(resolve, lookEveryMs)
       this.#wake = () => {
         clearTimeout(timer)
-        // The rest of what was fetched comes in the same turn.
+        // Let the rest of the fetched records arrive, which happens in the same event loop iteration.
         setImmediate(resolve)
       }
     })
@@ -175,7 +190,7 @@ class Member {
     this.#wake()
   }
 
-  /** False when nothing more is wanted. */
+  /** Prints the pending records. Returns false when no more records are wanted. */
   async #printPending(): Promise<boolean> {
     const records = this.#pending.splice(0)
     if (this.#passed.size > 0) this.#printed.push({ atMs: performance.now(), next: new Map(this.#passed) })
@@ -194,11 +209,14 @@ class Member {
     return goesOn
   }
 
-  /** By what the stream asks for next, which also counts what is in the log and no record. */
+  /**
+   * Compares the end offsets with the stream's next fetch offsets, which also advance past offsets that yield no
+   * record, such as transaction markers.
+   */
   async #isAtEnd(): Promise<boolean> {
     const { assignments } = this.#consumer
     if (assignments == null || this.#stream === null) return false
-    // With more members than partitions there may be none for this one.
+    // With more members than partitions, this member may have no partition.
     const assigned = assignments.find(({ topic }) => topic === this.#topic.name)?.partitions ?? []
     this.#ends ??= await this.#endsOf(assigned)
     const next = this.#stream.offsetsToFetch
@@ -206,7 +224,7 @@ class Member {
       const position = next.get(`${this.#topic.name}:${partition}`)
       return position !== undefined && Number(position) >= end
     })
-    // What was fetched may not have been handed over yet.
+    // The stream may still buffer fetched records.
     return hasAll && this.#stream.readableLength === 0 && this.#pending.length === 0
   }
 
@@ -222,7 +240,7 @@ class Member {
     return new Map(ends.map(({ partition, offset }) => [partition, offset]))
   }
 
-  /** What was printed until then. */
+  /** Commits the offsets of the records that were printed up to `untilMs`. */
   async #commit(untilMs: number): Promise<void> {
     this.#committedMs = performance.now()
     const settled = this.#printed.filter(({ atMs }) => atMs <= untilMs)
@@ -238,7 +256,10 @@ class Member {
   }
 }
 
-/** In stretches, the first members one more where it does not divide: as other clients do it under the name `range`. */
+/**
+ * The `range` assignor, as in other clients: each member gets consecutive partitions, and the first members get one
+ * more if they do not divide evenly.
+ */
 const rangeAssigner: GroupPartitionsAssigner = (_current, members, topics, metadata) => {
   const ids = [...members.keys()].sort()
   const shares = new Map(ids.map(id => [id, new Map<string, { topic: string; partitions: number[] }>()]))

@@ -1,6 +1,6 @@
 /**
- * Reads partitions without a group: each leader is asked for its partitions, over and over, from where the last answer ended.
- * Unless it follows, it ends where the log ended when it began.
+ * Reads partitions without a consumer group. It fetches from each leader in a loop, continuing where the last response
+ * ended. Without `--follow`, it stops at the end offsets that the partitions had when the command started.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -19,7 +19,7 @@ import type { ConsumedRecord, Printer } from './format.ts'
 export interface ReadOptions {
   readonly from: Place
   readonly follow: boolean
-  /** Records of transactions only when these are committed; up to the first that is open. */
+  /** Whether to use the isolation level `read_committed`, which reads only up to the first open transaction. */
   readonly isCommitted?: boolean
   readonly signal: AbortSignal
   readonly print: Printer
@@ -29,7 +29,7 @@ interface Position {
   readonly partition: number
   leader: number
   next: number
-  /** Where to stop; infinite for who follows. */
+  /** The offset at which to stop. Infinite with `--follow`. */
   readonly end: number
 }
 
@@ -56,7 +56,7 @@ class PartitionReader {
   readonly #positions: readonly Position[]
   readonly #options: ReadOptions
   readonly #namesTopics: boolean
-  /** Answers come in any order, and are printed one after the other. */
+  /** Serializes printing, because the responses of different leaders arrive in any order. */
   #printing: Promise<boolean> = Promise.resolve(true)
   #isOver = false
 
@@ -81,7 +81,7 @@ class PartitionReader {
         if (kafkaErrorName(error) === 'OFFSET_OUT_OF_RANGE' && (await this.#stepOverDeleted())) continue
         if (!isPassing(error) || ++failures > retriesMax(this.#options)) throw error
         await sleep(retryMs)
-        // As long as nobody answers, the leaders are who they were.
+        // Refresh the leaders. If no broker responds, keep the known ones.
         await this.#unlessAborted(this.#findLeaders().catch(() => undefined))
       }
     }
@@ -120,12 +120,15 @@ class PartitionReader {
     }))
     const { id, name } = this.#topic
     const topics = [{ topicId: this.#namesTopics || id === null ? name : id, partitions }]
-    // No session: id 0 and epoch -1.
+    // The arguments 0 and -1 are the session id and epoch: no fetch session is used.
     const isolation = isolationOf(this.#options.isCommitted === true)
     return this.#cluster.call('Fetch', leader, waitMs, 1, answerBytesMax, isolation, 0, -1, topics, [], '')
   }
 
-  /** What retention took away meanwhile is passed over, and told. False where nothing explains the broker's refusal. */
+  /**
+   * Skips the offsets that retention has deleted meanwhile, and tells the user. Returns false if no position was below
+   * the log start offset, so that retention does not explain OFFSET_OUT_OF_RANGE.
+   */
   async #stepOverDeleted(): Promise<boolean> {
     const ranges = await this.#cluster.ranges(this.#topic)
     let hasMoved = false
@@ -157,7 +160,7 @@ class PartitionReader {
   }
 }
 
-/** From the next version on, Fetch asks by the topic's id. */
+/** The last Fetch version that identifies topics by name. Later versions use topic ids. */
 const lastFetchByName = 12
 const logAppendTimeBit = 0x08
 

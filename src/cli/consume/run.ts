@@ -1,7 +1,7 @@
 /**
- * `tidelog consume`: prints records of a topic. Without a group it reads the partitions by itself (`cli/consume/partition-reader.ts`),
- * with one it is a member of it (`group-reader.ts`). Both hand over what they read piece by piece and go on when it is
- * printed, so that the reader of the output sets the pace.
+ * `tidelog consume`: prints the records of a topic. Without a group it reads the partitions directly
+ * (`cli/consume/partition-reader.ts`). With a group it joins as a member (`group-reader.ts`). Both readers wait until a
+ * chunk is printed before they continue, so the reader of the output sets the pace.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { withCluster } from '../client/connection.ts'
@@ -50,7 +50,7 @@ export async function consume(name: string, flags: ConsumeFlags): Promise<void> 
       return await readAsMember(cluster, topic, { group, fallback, follow, isCommitted, signal, print })
     })
   })
-  // Following ends by a signal and by nothing else: that is no accident.
+  // With `--follow`, a signal is the normal way to stop and is not an error.
   if (signal.aborted && !follow) throw new CliError(interruptedExitCode, 'interrupted before the end')
 }
 
@@ -60,7 +60,7 @@ function refuseContradictions({ group, offset, partition, format, output }: Cons
   }
   if (format !== undefined && output !== undefined) refuse('--format and --output cannot be combined')
   if (group === undefined) return
-  // The client library says it in its own words.
+  // The client library rejects such names too, but with its own error message.
   if (!/^\S+$/.test(group)) refuse(`--group '${group}': this command does not support group names with white space`)
   if (partition !== undefined) refuse('a group assigns partitions automatically; remove --partition')
   if (offset !== undefined && offset.at !== 'beginning' && offset.at !== 'end') {
@@ -103,7 +103,7 @@ function renderOf(format: string | undefined, output: OutputFormat | undefined):
 
 const tableHead = `PARTITION      OFFSET  ${'TIME'.padEnd(24)}  KEY  VALUE\n`
 
-/** Nobody knows how wide what follows will be: only numbers and times are in columns. */
+/** Only the numbers and the time are aligned in columns, because the widths of later keys and values are unknown. */
 function tableLine({ partition, offset, timestampMs, key, value }: ConsumedRecord): string {
   const time = timeText(timestampMs) ?? '-'
   const words = [key, value].map(bytes => printable(bytes === null ? null : bytes.toString()))

@@ -1,9 +1,12 @@
-/** Which partitions a member of a group has, as the consumers' own protocol says it; to brokers it is opaque. */
+/** Decodes a group member's partition assignment. It is encoded in the consumer protocol and is opaque to brokers. */
 
-/** Null where it is not of that protocol. */
+/** Null if the assignment is not in the consumer protocol's format. */
 export type Assignment = readonly { readonly topic: string; readonly partitions: readonly number[] }[] | null
 
-/** The consumers' protocol: int16 version, then topics, each with its partitions. Null for what it is not. */
+/**
+ * The format is an int16 version, then an array of topics, each with its partitions. Returns null if the bytes do not
+ * parse.
+ */
 export function decodeAssignment(bytes: Buffer): Assignment {
   if (bytes.length === 0) return []
   try {

@@ -1,4 +1,7 @@
-/** `tidelog group`: what can be said to it. What each word does is in files of their own, loaded when it is used. */
+/**
+ * Defines the subcommands and options of `tidelog group`. Each subcommand is implemented in its own file, which is
+ * loaded on use.
+ */
 import type { Command } from 'commander'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
 import { collect, parseDuration, parsePair, parseTime, wholeNumber } from '../terminal/values.ts'

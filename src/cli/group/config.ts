@@ -39,7 +39,7 @@ export async function configureGroup(id: string, flags: ConfigFlags): Promise<vo
   })
 }
 
-/** The broker would accept the deletion of a misspelled name. */
+/** Throws if the config name is unknown. The broker itself would accept the deletion of a misspelled name. */
 function refuseUnknown(name: string, known: readonly ShownConfig[]): void {
   const names = known.map(config => config.name)
   if (names.includes(name)) return

@@ -1,4 +1,4 @@
-/** What a broker says of groups of all types: their state and members, and what they have committed. */
+/** Describes groups of all types: their state, members and committed offsets. */
 import {
   type consumerGroupDescribeV0,
   type describeGroupsV5,
@@ -27,7 +27,7 @@ export interface Committed {
   readonly partition: number
   readonly offset: number
   readonly metadata: string
-  /** Only in a share group, whose coordinator counts it. */
+  /** Set only for a share group, whose coordinator reports the lag. */
   readonly lag?: number | null
 }
 
@@ -39,7 +39,7 @@ export async function coordinatorOf(cluster: Cluster, id: string): Promise<Addre
   return found
 }
 
-/** Null for a group that there is not. */
+/** Returns null if the group does not exist. */
 export async function findGroup(cluster: Cluster, id: string): Promise<GroupFacts | null> {
   const coordinator = await coordinatorOf(cluster, id)
   try {
@@ -58,12 +58,15 @@ export async function findGroup(cluster: Cluster, id: string): Promise<GroupFact
   return await groupOfAnotherKind(cluster, id, coordinator)
 }
 
-/** Of every type, by id. Without `types` the library lists only classic groups. */
+/** Lists the groups of every type, by id. Without `types` the client library lists only classic groups. */
 export function allGroups(cluster: Cluster) {
   return attempt('list groups', () => cluster.admin.listGroups({ types: [] }))
 }
 
-/** As `allGroups`. No node reports the groups of a partition without a leader: `missing` is then the error to end with. */
+/**
+ * Like `allGroups`, but detects an incomplete list. No node reports the groups of a leaderless `__consumer_offsets`
+ * partition. In that case `missing` is the error with which the command should end.
+ */
 export async function knownGroups(cluster: Cluster) {
   const before = await missingGroups(cluster)
   const groups = [...(await allGroups(cluster)).values()]
@@ -83,7 +86,7 @@ async function missingGroups(cluster: Cluster): Promise<CliError | null> {
   )
 }
 
-/** One that must exist; where it does not, the error names the nearest that does. */
+/** Describes a group. If it does not exist, throws an error that suggests the most similar group id. */
 export async function requireGroup(cluster: Cluster, id: string): Promise<GroupFacts> {
   const group = await findGroup(cluster, id)
   if (group !== null) return group
@@ -93,7 +96,7 @@ export async function requireGroup(cluster: Cluster, id: string): Promise<GroupF
   throw new CliError(exitCodes.notFound, `there is no group '${id}' at ${cluster.name}; ${hint}`)
 }
 
-/** A share group that must exist. */
+/** Describes a share group. Throws if it does not exist or has another type. */
 export async function requireQueue(cluster: Cluster, id: string): Promise<GroupFacts> {
   const group = await findGroup(cluster, id)
   if (group !== null) return asQueue(group)
@@ -115,7 +118,10 @@ export function asQueue(group: GroupFacts): GroupFacts {
   throw new CliError(exitCodes.runtime, `${group.id} is a ${group.type} group, not a queue; use 'tidelog group' for it`)
 }
 
-/** DescribeGroups knows only classic groups, and each other type has a request of its own. */
+/**
+ * Describes a group that is not classic. DescribeGroups covers only classic groups, and each other type has its own
+ * request.
+ */
 async function groupOfAnotherKind(
   cluster: Cluster,
   id: string,
@@ -142,7 +148,9 @@ async function groupOfAnotherKind(
   return groups[0] === undefined ? null : { ...head, ...consumerMembership(groups[0]) }
 }
 
-/** What it has committed, in order; of a share group, the start offsets. */
+/**
+ * Returns the group's committed offsets, sorted by topic and partition. For a share group, returns its start offsets.
+ */
 export async function committedOf(cluster: Cluster, { id, type, coordinator }: GroupFacts): Promise<Committed[]> {
   if (type === 'share')
     return (await startOffsetsOf(coordinator, id)).map(one => ({ ...one, metadata: '' })).sort(inOrder)
@@ -166,7 +174,9 @@ export async function committedOf(cluster: Cluster, { id, type, coordinator }: G
 const inOrder = (a: Committed, b: Committed) =>
   a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
 
-/** A sentence for what is only done to groups without members; null where there are none. */
+/**
+ * For operations that need an empty group: returns a message saying that the group is in use, or null if it is empty.
+ */
 export function membersSentence({ id, members, state }: GroupFacts): string | null {
   if (members.length === 0) return state === 'Empty' || state === 'Dead' ? null : `group ${id} is in use (${state})`
   const shown = members.slice(0, 3).map(({ clientId, clientHost }) => `${clientId} at ${clientHost.replace(/^\//, '')}`)

@@ -11,7 +11,7 @@ export interface MemberFacts {
   readonly clientHost: string
   /** Null for a classic group that does not use the consumer protocol. */
   readonly assignment: Assignment
-  /** Only in a streams group; named as Kafka Streams does, by subtopology and partition: `0_3`. */
+  /** Set only in a streams group. Tasks are named as in Kafka Streams, by subtopology and partition: `0_3`. */
   readonly tasks?: { readonly active: readonly string[]; readonly standby: readonly string[] }
 }
 

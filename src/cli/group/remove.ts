@@ -1,4 +1,4 @@
-/** `group rm`: shows the positions that go, and takes them away with `--yes`. */
+/** `group rm`: shows the offsets that would be deleted, and deletes the groups with `--yes`. */
 import { exitCodes } from '../../base/errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
@@ -17,7 +17,7 @@ export async function removeGroups(
   await withCluster(flags.brokers, async cluster => {
     const lost: Lost[] = []
     let hasQueue = false
-    // All are looked at before any is touched.
+    // Check all groups before deleting any.
     for (const id of groups) {
       const group = await (noun === 'queue' ? requireQueue : requireGroup)(cluster, id)
       hasQueue ||= group.type === 'share'

@@ -1,6 +1,6 @@
 /**
- * `group seek`: where each position of a group is, where it would go, and with `--yes` the move itself. What moves is decided
- * once, before anything is shown: the same numbers are committed.
+ * `group seek`: shows each committed offset of a group and its new value, and applies the change with `--yes`. The new
+ * offsets are computed once, so the offsets that are shown are the ones that are committed.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
@@ -42,7 +42,7 @@ type Target =
 interface Move {
   readonly topic: string
   readonly partition: number
-  /** Null where the group has no position yet. */
+  /** Null if the group has no committed offset for the partition yet. */
   readonly offset: number | null
   readonly newOffset: number
   readonly difference: number | null
@@ -54,7 +54,7 @@ const resetEffect =
 export async function seekGroup(id: string, flags: SeekFlags, noun: 'group' | 'queue' = 'group'): Promise<void> {
   const target = targetOf(flags)
   await withCluster(flags.brokers, async cluster => {
-    // A group that does not exist yet may be given positions, where it is said for which topic.
+    // With `--topic`, offsets may be set for a group that does not exist yet.
     const find = flags.topic !== undefined ? findGroup : noun === 'queue' ? requireQueue : requireGroup
     const group = await find(cluster, id)
     if (group !== null && noun === 'queue') asQueue(group)
@@ -75,7 +75,8 @@ export async function seekGroup(id: string, flags: SeekFlags, noun: 'group' | 'q
       names: () => moves.map(({ topic, partition }) => `${topic}/${partition}`),
       table: () => moveTable(moves),
     })
-    // A reset to the same start offset is a change too: it forgets what was finished above that offset.
+    // For a share group, a reset to the same start offset is a change too: it forgets which records above that offset
+    // were finished.
     const changes = moves.filter(({ offset, newOffset }) => isShare || offset !== newOffset)
     if (changes.length === 0) return note(`group ${id}: all offsets are already at the target`)
     const what = `${counted(changes.length, 'position')} of ${noun} ${id}`
@@ -121,7 +122,7 @@ async function movesOf(
   return moves.flat()
 }
 
-/** What the group has committed and what is still there. */
+/** The partitions that still exist and for which the group has committed an offset. */
 async function committedTopics(
   cluster: Cluster,
   committed: readonly { readonly topic: string; readonly partition: number }[],
@@ -134,7 +135,7 @@ async function committedTopics(
   })
 }
 
-/** `TOPIC` or `TOPIC:PARTITIONS`. */
+/** Resolves the `--topic` values, each `TOPIC` or `TOPIC:PARTITIONS`. */
 async function askedTopics(cluster: Cluster, asked: readonly string[]): Promise<TopicFacts[]> {
   return await Promise.all(
     asked.map(async text => {
@@ -163,7 +164,7 @@ async function movesIn(
   return topic.partitions.flatMap(({ partition }) => {
     const offset = positions.get(`${topic.name}/${partition}`) ?? null
     const newOffset = target.at === 'shift' ? shifted(offset, target.by, ranges, partition) : offsets!.get(partition)!
-    // What has no position cannot be shifted.
+    // A partition without a committed offset cannot be shifted.
     if (newOffset === null) return []
     return [
       { topic: topic.name, partition, offset, newOffset, difference: offset === null ? null : newOffset - offset },

@@ -7,11 +7,11 @@ export interface StartOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** Unfinished records. Null where the partition's leader did not respond. */
+  /** The number of unfinished records. Null if the partition's leader did not respond. */
   readonly lag: number | null
 }
 
-/** Without the partitions that the group has not begun. */
+/** Leaves out the partitions that the group has not started to consume. */
 export async function startOffsetsOf(coordinator: Address, groupId: string): Promise<StartOffset[]> {
   const doing = `read the offsets of group ${groupId}`
   const body = { groups: [{ groupId, topics: null }] }

@@ -1,4 +1,4 @@
-/** `group ls`, `group info`: what there is. */
+/** `group ls` and `group info`: list and describe groups. */
 import { type Cluster, offsetAt, withCluster } from '../client/connection.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -43,7 +43,7 @@ interface ShownOffset {
   readonly partition: number
   readonly offset: number
   readonly metadata: string
-  /** Null where the topic is gone, or nobody leads the partition. */
+  /** The end offset. Null if the topic was deleted or the partition has no leader. */
   readonly end: number | null
   readonly lag: number | null
 }
@@ -54,7 +54,7 @@ export async function describeGroup(id: string, flags: BrokerFlags & OutputFlags
     const offsets = await offsetsWithLag(cluster, group)
     const { coordinator: _, ...facts } = group
     const known = offsets.flatMap(offset => offset.lag ?? [])
-    // Of a group that has committed nothing nobody knows where it begins.
+    // A group without committed offsets has no known position, so its lag is unknown.
     const isUnknown = known.length === 0 || (group.type === 'share' && known.length < offsets.length)
     const lag = isUnknown ? null : known.reduce((sum, one) => sum + one, 0)
     await show(flags.output, {

@@ -1,6 +1,6 @@
 /**
- * `tidelog health`: whether a broker is ready for clients. `--wait` asks again until it is, or the time is over; for a
- * container's health check, or a script that needs the broker it has just started.
+ * `tidelog health`: checks whether a broker is ready for clients. `--wait` polls until it is ready or the time is up.
+ * Meant for a container's health check, or a script that has just started the broker.
  */
 import type { Command } from 'commander'
 import { brokersOption, httpOption, outputOption, verb } from '../terminal/options.ts'

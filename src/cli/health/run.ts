@@ -1,4 +1,4 @@
-/** Asks `/readyz`, once or until the answer is good. */
+/** Requests `/readyz`: once, or with `--wait` until the broker is ready. */
 import { exitCodes } from '../../base/errors.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { anyAudience } from '../../security/bearer.ts'
@@ -12,11 +12,11 @@ import { show } from '../terminal/output.ts'
 interface Health {
   readonly status: string
   readonly reasons: readonly Reason[]
-  /** It is ready, and something is wrong: its disk is full. */
+  /** Problems that do not make the broker unready, such as a full disk. */
   readonly warnings: readonly Reason[]
 }
 
-/** Who has not logged in is told the code only. */
+/** An unauthenticated caller gets only the code, without the message. */
 type Reason = { readonly code: string; readonly message?: string }
 
 export async function askHealth(
@@ -43,13 +43,13 @@ export async function askHealth(
   throw new CliError(exitCodes.unhealthy, `the broker at ${urlOf(door.address)} is not ready: ${why}${todo}`)
 }
 
-/** The gravest warning comes first, and each other one has a line of its own. */
+/** The most serious warning follows the status. Each other warning has its own line. */
 function healthText({ status, warnings }: Health): string {
   const [first, ...more] = warnings.map(wordsOf)
   return `${[first === undefined ? status : `${status}, but ${first}`, ...more].join('\n- ')}\n`
 }
 
-/** A broker that starts says later where its HTTP port is. */
+/** Looks up the HTTP address on every try, because a starting broker reports it only later. */
 async function ask(flags: BrokerFlags & HttpFlags): Promise<{ readonly door: HttpDoor; readonly health: Health }> {
   const door = await findHttpDoor(flags)
   return { door, health: await readiness(door.address) }

@@ -1,6 +1,7 @@
 /**
- * Segment files (docs/formats/segment.md) and Kafka's own log files: record batches, one behind the other. In ours each batch
- * begins where the one before ended, unless a hole is known; in Kafka's, offsets may be missing, but never go back.
+ * Reads segment files (docs/formats/segment.md) and Kafka's own log files, which are both a sequence of record batches.
+ * In a tidelog segment each batch starts at the offset where the previous one ended, unless a hole is recorded. In a
+ * Kafka log, offsets may have gaps but never decrease.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -41,16 +42,16 @@ export const batchesFormat: Format = {
 }
 
 export interface BatchOptions {
-  /** Every record is taken apart, not only counted by what the header says. */
+  /** Decode and verify every record, instead of trusting the count in the batch header. */
   readonly records: boolean
-  /** Tell the records. */
+  /** Include the records in the output. */
   readonly showRecords: boolean
 }
 
-/** What a batch may unfold to here. */
+/** The maximum decompressed size of a batch. */
 const unfoldedBytesMax = 1 << 30
 const magicAt = 16
-/** More than any broker takes at once. */
+/** Larger than any batch that a broker accepts. */
 const batchBytesMax = 1 << 30
 
 interface OwnName {
@@ -58,7 +59,7 @@ interface OwnName {
   readonly segmentId: number
 }
 
-/** `<base>.<segment id>.log`; null for Kafka's `<base>.log` and for other names. */
+/** Parses tidelog's file name `<base>.<segment id>.log`. Returns null for Kafka's `<base>.log` and for other names. */
 function ownName(name: string): OwnName | null {
   const match = /^(\d{20})\.(\d+)\.log$/.exec(name)
   return match === null ? null : { base: Number(match[1]), segmentId: Number(match[2]) }
@@ -84,7 +85,10 @@ class Walk {
   readonly #own: OwnName | null
   readonly #seal: Seal | null
   #position = 0
-  /** Behind the last batch; null before the first of a file whose name does not say. */
+  /**
+   * The offset after the last batch read. Before the first batch, the base offset in a tidelog file name, otherwise
+   * null.
+   */
   #next: number | null
 
   constructor(source: Source, options: BatchOptions, own: OwnName | null, seal: Seal | null) {
@@ -110,14 +114,14 @@ class Walk {
     yield* this.#atEnd()
   }
 
-  /** What stops the walk here; null for a batch that can be read. */
+  /** Returns the finding that ends the scan at this position, or null if a readable batch starts here. */
   #endOf(head: Buffer): Finding | null {
     const left = this.#source.bytes - this.#position
     if (head.length < batchPrefixBytes) return this.#cutShort(left, null)
     const bytes = head.readInt32BE(8) + batchPrefixBytes
     const magic = head.length > magicAt ? head.readInt8(magicAt) : 2
     const at = this.#position
-    // A length of nothing: Kafka sets room aside, and a process that ended may leave it.
+    // A zero length followed by zeros is preallocated space, which Kafka may leave behind when its process ends.
     if (bytes === batchPrefixBytes && this.#source.read(at, zerosLookedAt).every(byte => byte === 0)) {
       return note(`zeros from position ${at} on: preallocated space`)
     }
@@ -133,7 +137,10 @@ class Walk {
     return bytes > left ? this.#cutShort(left, bytes) : null
   }
 
-  /** `bytes` is what the batch says that it has; null where not even that is here. */
+  /**
+   * Reports a truncated last batch. `bytes` is the size that the batch declares, or null if even the length field is
+   * truncated.
+   */
   #cutShort(left: number, bytes: number | null): Finding {
     const at = this.#position
     const what = `the last batch is truncated: ${left} ${bytes === null ? '' : `of ${bytes} `}bytes of it are here`
@@ -169,7 +176,7 @@ class Walk {
     }
   }
 
-  /** In ours nothing is missing but what is known to be lost. */
+  /** Reports an offset gap. A tidelog segment may only have gaps that are recorded as lost. */
   #gap(from: number, to: number): Finding {
     const what = `offsets ${from} to ${to - 1} are not here`
     const isHole = this.#seal?.holes.some(hole => hole.from <= from && hole.to >= to)
@@ -188,7 +195,7 @@ class Walk {
     }
   }
 
-  /** A file may also end where a batch does, and too early. */
+  /** Detects a file that was truncated exactly at a batch boundary, using the checkpoint or Kafka's index. */
   *#missing(): Generator<Finding> {
     const { bytes } = this.#source
     const durable = this.#own === null ? 0 : durableBytesOf(this.#source, this.#own.segmentId)

@@ -1,4 +1,4 @@
-/** `tidelog inspect`: what can be said to it; `run.ts` does it. */
+/** Defines the arguments and options of `tidelog inspect`. The implementation is in `run.ts`. */
 import type { Command } from 'commander'
 import { outputOption, verb } from '../terminal/options.ts'
 import { wholeNumber } from '../terminal/values.ts'

@@ -1,4 +1,4 @@
-/** Which format a file has: by its first bytes, and where these are damaged by its name. */
+/** Detects a file's format from its first bytes, or from its name if those bytes are damaged. */
 import { exitCodes } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import { type BatchOptions, batchesFormat, readBatches } from './batches.ts'
@@ -22,7 +22,10 @@ export interface Detected {
   read(source: Source): Iterable<Finding>
 }
 
-/** Files of Kafka's beside its logs; they have no mark of their own, and Kafka makes the first two anew where they are missing. */
+/**
+ * Auxiliary files next to Kafka's logs. They have no magic bytes. Kafka rebuilds `.index` and `.timeindex` files if
+ * they are missing.
+ */
 const kafkaSideFile =
   /\.(?:index|timeindex|txnindex|snapshot|checkpoint)$|^(?:.*-checkpoint|partition\.metadata|meta\.properties)$/
 

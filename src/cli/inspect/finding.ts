@@ -1,21 +1,21 @@
 /**
- * What a reader of a format finds, piece by piece: first what the file says of itself, then what is in it, with what is wrong
- * where it is wrong. Everything is plain data; how it is printed is `report.ts`.
+ * The findings that a format's reader yields in order: first the file's header, then its contents, with each problem at
+ * the place where it occurs. Findings are plain data, and `report.ts` prints them.
  */
 import type { Json } from '../terminal/output.ts'
 
 export type Values = { readonly [name: string]: Json }
 
 export type Finding =
-  /** What the head of the file says. */
+  /** The fields of the file's header. */
   | { readonly is: 'header'; readonly values: Values }
   /** A line of the listing. */
   | { readonly is: 'entry'; readonly values: Values }
-  /** A body that is one record, whole. */
+  /** The whole body of a file that consists of a single record. */
   | { readonly is: 'document'; readonly value: Json }
-  /** Damage, and where it begins. */
+  /** Corruption, and the file position where it starts. */
   | { readonly is: 'problem'; readonly position: number; readonly message: string }
-  /** Nothing wrong, and worth knowing. */
+  /** A remark that is not a problem. */
   | { readonly is: 'note'; readonly message: string }
 
 export const header = (values: Values): Finding => ({ is: 'header', values })
@@ -24,9 +24,9 @@ export const problem = (position: number, message: string): Finding => ({ is: 'p
 export const note = (message: string): Finding => ({ is: 'note', message })
 
 export interface Format {
-  /** As in docs/formats. */
+  /** The format's name in docs/formats. */
   readonly name: string
-  /** Of the listing: a field of each entry, and how wide it is. */
+  /** The columns of the listing. Each names a field of the entries and gives its width. */
   readonly columns: readonly FormatColumn[]
 }
 
@@ -36,7 +36,7 @@ export interface FormatColumn {
   readonly right?: boolean
 }
 
-/** Records of our tables as JSON says them: bytes in hex where they are short, their count where they are not. */
+/** Converts a decoded record to JSON. Short buffers become hex strings, and long ones are replaced by their length. */
 export function plain(value: unknown): Json {
   if (value === null || typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean')
     return value

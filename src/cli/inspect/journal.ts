@@ -143,12 +143,12 @@ function* entryFindings(group: GroupHeader, { header: found, at, body, isIntact 
 }
 
 interface Content {
-  /** In a few words. */
+  /** A short summary for the listing. */
   readonly what: string
   readonly content: Json
 }
 
-/** Null for what does not read. */
+/** Returns null if the entry's body cannot be decoded. */
 function contentOf(found: EntryHeader, body: Buffer): Content | null {
   try {
     switch (found.kind) {

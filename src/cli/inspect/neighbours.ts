@@ -1,6 +1,6 @@
 /**
- * What lies beside a log file and knows how long it must be: its seal file, the checkpoints of its data directory, Kafka's
- * index. A file by itself cannot say that it goes on.
+ * Reads the files that record how long a log file must be: its seal file, the checkpoints of its data directory, and
+ * Kafka's index. A log file alone cannot show that its end is missing.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -16,7 +16,7 @@ export interface Seal {
   readonly holes: readonly { readonly from: number; readonly to: number }[]
 }
 
-/** Null where there is no seal file, or none that can be read. */
+/** Returns null if the seal file is missing or unreadable. */
 export function sealBeside(source: Source): Seal | null {
   const path = source.path.replace(/\.log$/, '.seal')
   if (!existsSync(path)) return null
@@ -24,15 +24,21 @@ export function sealBeside(source: Source): Seal | null {
   return readSeal(seal).body
 }
 
-/** Of a segment in its place: `<data directory>/topics/<partition>/<file>`. */
+/** Assumes that the segment file is at its usual path: `<data directory>/topics/<partition>/<file>`. */
 const dataDirOf = (source: Source) => join(dirname(source.path), '..', '..')
 
-/** In its data directory the journal has whatever is not whole at the end of an open segment. */
+/**
+ * Whether the segment file is in a data directory. If so, the journal has any records that are incomplete at the end of
+ * an open segment.
+ */
 export function isInDataDir(source: Source): boolean {
   return existsSync(join(dataDirOf(source), 'identity'))
 }
 
-/** How many bytes of it were synced at least; 0 where nobody says. */
+/**
+ * How many bytes of the segment file are synced according to the newest checkpoint. Returns 0 if no checkpoint lists
+ * the segment.
+ */
 export function durableBytesOf(source: Source, segmentId: number): number {
   const folder = dataDirOf(source)
   if (!isInDataDir(source)) return 0
@@ -44,7 +50,7 @@ export function durableBytesOf(source: Source, segmentId: number): number {
     const { segments } = decodeWhole(table.read(0, table.bytes), newest, checkpointTable)
     return segments.find(row => row.segmentId === segmentId)?.flushedBytes ?? 0
   } catch (error) {
-    // That is to be told of the checkpoint, not of the segment.
+    // A corrupt checkpoint is reported when that file is inspected, not as a problem of the segment.
     if (error instanceof TidelogError) return 0
     throw error
   }
@@ -52,13 +58,15 @@ export function durableBytesOf(source: Source, segmentId: number): number {
 
 const indexEntryBytes = 8
 
-/** Where the last batch begins that Kafka's index beside it knows; null where there is none. */
+/**
+ * The file position of the last batch in Kafka's `.index` file for this log. Returns null if there is no index file.
+ */
 export function lastIndexedPosition(source: Source): number | null {
   const path = source.path.replace(/\.log$/, '.index')
   if (!/\.log$/.test(source.path) || !existsSync(path)) return null
   using index = Source.open(path)
   const bytes = index.read(0, index.bytes)
-  // Room that was set aside is zeros; the first entry may be for position 0, but never a later one.
+  // Take the maximum, because preallocated entries are zeros. Only the first real entry can have position 0.
   let last = 0
   for (let at = 4; at < bytes.length - (bytes.length % indexEntryBytes); at += indexEntryBytes) {
     last = Math.max(last, bytes.readUInt32BE(at))

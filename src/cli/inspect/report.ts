@@ -1,6 +1,6 @@
 /**
- * Prints what a reader finds, in the form that was asked for, as it is found: a file may hold more than fits in memory. What
- * is wrong goes to standard error as well as into the listing.
+ * Prints a reader's findings in the requested output format as they are found, because a file may be larger than
+ * memory. Problems go to standard error as well as into the listing.
  */
 import { type Json, note, type OutputFormat, paint, printable, write, yamlOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
@@ -16,7 +16,7 @@ type Problem = { readonly position: number; readonly message: string }
 
 const chunkChars = 32 << 10
 
-/** Prints all of it, up to `entriesMax` lines of the listing; what is wrong is told however much there is. */
+/** Prints the findings, with at most `entriesMax` entries. All problems are reported regardless of that limit. */
 export async function report(
   source: Source,
   format: Format,
@@ -56,7 +56,7 @@ function printerOf(output: OutputFormat, source: Source, format: Format): Printe
   }
 }
 
-/** Gathers small pieces into writes of some size. */
+/** Buffers small strings into larger writes. */
 class Chunks {
   #text = ''
 
@@ -128,8 +128,8 @@ function scalarText(value: Json): string {
 }
 
 /**
- * `{file, format, bytes, header, document, entries, problems, notes}`: entries as they come, what is wrong at the end. The
- * header comes before any entry.
+ * Prints `{file, format, bytes, header, document, entries, problems, notes}`. Entries are streamed, and problems follow
+ * at the end. Relies on the header finding coming before any entry.
  */
 abstract class DocumentPrinter implements Printer {
   protected readonly out = new Chunks()
@@ -218,7 +218,7 @@ class YamlPrinter extends DocumentPrinter {
   }
 }
 
-/** `FILE:POSITION` of every entry. */
+/** Prints `FILE:POSITION` for every entry. */
 class NamePrinter implements Printer {
   readonly #out = new Chunks()
   readonly #path: string

@@ -1,4 +1,4 @@
-/** `tidelog inspect`: each file is read from its beginning to its end, shown or only judged. */
+/** `tidelog inspect`: reads each file from start to end, and either prints or only verifies it. */
 import { readdirSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
@@ -23,7 +23,7 @@ export async function inspect(paths: readonly string[], flags: InspectFlags): Pr
   throw new CliError(exitCodes.runtime, `${damaged.join(', ')}: corrupt; the positions are listed above`)
 }
 
-/** Returns those that are damaged. */
+/** Returns the paths of the corrupt files. */
 async function showAll(paths: readonly string[], { records = false, output, count }: InspectFlags): Promise<string[]> {
   const damaged: string[] = []
   for (const path of paths) {
@@ -71,7 +71,7 @@ async function check(paths: readonly string[], { output }: InspectFlags): Promis
   return verdicts.filter(({ sound }) => !sound).map(({ file }) => file)
 }
 
-/** Of a folder all that can be checked: other files may lie there, too. */
+/** Checks a file, or all files with known names in a directory. Other files in the directory are ignored. */
 function verdictsAt(path: string): readonly Verdict[] {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [verdictOf(path)]
   const files = readdirSync(path, { recursive: true, encoding: 'utf8' }).filter(each => isKnownName(basename(each)))
@@ -79,7 +79,7 @@ function verdictsAt(path: string): readonly Verdict[] {
   throw new CliError(exitCodes.runtime, `${path} has no file that can be checked; name a data directory, or a file`)
 }
 
-/** A broker that runs renames and removes files meanwhile. */
+/** Returns null if the file has disappeared: a running broker renames and deletes files during the check. */
 function verdictIfThere(path: string): Verdict | null {
   try {
     return verdictOf(path)
@@ -89,7 +89,7 @@ function verdictIfThere(path: string): Verdict | null {
   }
 }
 
-/** Reads a file whole. */
+/** Reads and verifies a whole file. */
 export function verdictOf(path: string): Verdict {
   using source = Source.open(path)
   const { format, read } = detect(source, { records: true, showRecords: false })

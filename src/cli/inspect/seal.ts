@@ -29,7 +29,7 @@ interface Read {
   readonly problems: readonly Finding[]
 }
 
-/** The body, and what is wrong with what is around it. */
+/** Returns the seal file's body (null if unreadable), and any problems in its header, footer or body. */
 export function readSeal(source: Source): Read {
   const problems: Finding[] = []
   const footerAt = source.bytes - footerBytes

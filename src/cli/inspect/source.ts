@@ -1,10 +1,16 @@
-/** The file that is looked at: read only, by position, and no further than it was long when it was opened. */
+/**
+ * The file under inspection. It is opened read-only and read by position, never beyond the length that it had when it
+ * was opened.
+ */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { basename } from 'node:path'
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
 
-/** A batch is written in one call, which takes far less. */
+/**
+ * How long to wait for a batch that may be in the middle of being written. A batch is written in one call, which takes
+ * far less.
+ */
 const writtenMsMax = 100
 
 export class Source implements Disposable {
@@ -38,7 +44,7 @@ export class Source implements Disposable {
     return new Source(path, fd, stat.size)
   }
 
-  /** Up to `length` bytes from `position` on; fewer at the end of the file. */
+  /** Reads `length` bytes at `position`, or fewer at the end of the file. */
   read(position: number, length: number): Buffer {
     const target = Buffer.alloc(Math.max(Math.min(length, this.bytes - position), 0))
     let count = 0
@@ -50,7 +56,9 @@ export class Source implements Disposable {
     return target.subarray(0, count)
   }
 
-  /** Whether somebody writes it: it reaches `length` by now, or in a moment. */
+  /**
+   * Whether a process is still writing the file: its size has reached `length` by now, or does so after a short wait.
+   */
   isGrowing(length: number): boolean {
     if (fstatSync(this.#fd).size >= length) return true
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, writtenMsMax)

@@ -1,4 +1,7 @@
-/** The files that are one record (docs/formats/whole-file.md): `metadata`, `checkpoint.<n>`, and the two copies in `identity`. */
+/**
+ * Reads the files that consist of one record (docs/formats/whole-file.md): `metadata`, `checkpoint.<n>`, and each of
+ * the two slots in `identity`.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import { identityTable } from '../../cluster/identity.ts'
 import { fromFile, metadataFile, metadataState } from '../../cluster/snapshot.ts'

@@ -1,4 +1,4 @@
-/** `tidelog move-journal`: moves a stopped node's journal to a disk of its own, or back. */
+/** `tidelog move-journal`: moves a stopped node's journal to a separate disk, or back. */
 import type { Command } from 'commander'
 import { verb } from '../terminal/options.ts'
 

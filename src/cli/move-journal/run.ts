@@ -1,4 +1,7 @@
-/** Moves the journal of a data directory, and those of its shards. A second run finishes one that was interrupted. */
+/**
+ * Moves the journal of a data directory, and the journals of its shards. Running the command again completes an
+ * interrupted move.
+ */
 import { resolve } from 'node:path'
 import { exitCodes, systemCode, TidelogError } from '../../base/errors.ts'
 import { namesIn } from '../../server/data-dir/content.ts'

@@ -1,4 +1,4 @@
-/** `tidelog produce`: what can be said to it; `run.ts` does it. */
+/** Defines the arguments and options of `tidelog produce`. The implementation is in `run.ts`. */
 import { type Command, Option } from 'commander'
 import { brokersOption, verb } from '../terminal/options.ts'
 import { collect, parseDuration, parsePair, wholeNumber } from '../terminal/values.ts'

@@ -1,10 +1,11 @@
 /**
- * `tidelog produce`: lines, or one text many times, as records.
+ * `tidelog produce`: sends lines, or one value repeatedly, as records.
  *
- *     lines as they come → records → a batch (as many as are there, bounded) → sent, acknowledged → the next …
+ *     lines as they arrive → records → a batch (all that are available, bounded) → sent, acknowledged → the next …
  *
- * One batch is under way at a time: lines of one partition keep their order, and what comes meanwhile goes into the next. At
- * a failure, or a Ctrl-C, it says how many were acknowledged; nothing is sent afterwards.
+ * One batch is in flight at a time, so the lines of a partition keep their order. Lines that arrive meanwhile go into
+ * the next batch. After a failure or Ctrl-C, the command sends nothing more and reports how many records were
+ * acknowledged.
  */
 import { isUtf8 } from 'node:buffer'
 import { exitCodes } from '../../base/errors.ts'
@@ -37,7 +38,7 @@ interface ProduceFlags extends BrokerFlags, SendSettings {
 type Handfuls = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
 type Unplaced = Omit<OutgoingRecord, 'partition'>
 
-/** Below what brokers take at once by default, as a partition's records go in one batch. */
+/** Below the brokers' default maximum batch size, because all of these records may go to one partition as one batch. */
 const batchBytesMax = 512 << 10
 const batchRecordsMax = 10_000
 
@@ -48,7 +49,7 @@ export async function produce(name: string, files: readonly string[], flags: Pro
   const records = flags.value === undefined ? recordsOfLines(linesOf(files, { signal, raw }), flags) : repeated(flags)
   await withCluster(flags.brokers, async cluster => {
     const topic = await topicFor(cluster, name, flags.create === true)
-    // The client library does not know those, and would not say so.
+    // The client library does not see internal topics, and would not report that as the cause.
     if (topic.isInternal) throw new CliError(exitCodes.denied, `only brokers write to ${name}; choose another topic`)
     const partitions = topic.partitions.length
     if (flags.partition !== undefined && flags.partition >= partitions) {
@@ -89,7 +90,7 @@ function refuseContradictions(files: readonly string[], flags: ProduceFlags): vo
   if (flags.keySeparator === '') refuse('--key-separator must not be empty')
 }
 
-/** The topic; made by mention where that was asked for, as the broker is set for it. */
+/** Describes the topic. With `mayCreate`, a missing topic is created with the broker's defaults. */
 async function topicFor(cluster: Cluster, name: string, mayCreate: boolean): Promise<TopicFacts> {
   const [topic] = await cluster.topics([name])
   if (topic !== undefined) return topic
@@ -113,7 +114,7 @@ interface Sending {
   readonly partitions: number
   readonly signal: AbortSignal
   readonly flags: ProduceFlags
-  /** The lines come from somebody at a terminal. */
+  /** Whether a user types the lines at a terminal. */
   readonly isTyped: boolean
   readonly heldUp: HeldUp
 }
@@ -141,7 +142,7 @@ async function sendAll(
   }
 }
 
-/** In pieces that a broker takes at once. */
+/** Splits the records into batches that are small enough for a broker to accept. */
 function* cut(records: readonly Unplaced[]): Generator<readonly Unplaced[]> {
   let from = 0
   let bytes = 0
@@ -178,7 +179,10 @@ async function* recordsOfLines(lines: AsyncIterable<readonly Line[]>, flags: Pro
   }
 }
 
-/** Without a separator it is no record; editors and spreadsheets leave such lines between records and at the end. */
+/**
+ * A blank line without the separator is not a record. Editors and spreadsheets leave such lines between records and at
+ * the end.
+ */
 function isBlank({ bytes }: Line, separator: Buffer): boolean {
   return bytes.every(byte => byte === 0x20 || byte === 0x09 || byte === 0x0d) && !bytes.includes(separator)
 }
@@ -197,7 +201,7 @@ function withNulls({ key, value }: { key: Buffer | null; value: Buffer | null })
 
 const repeatedAtOnce = 1_000
 
-/** The text of `--value`, as often as `--count` says. Without `--count` templates are filled as well. */
+/** Generates `--count` records from `--value`. Templates are expanded even without `--count`. */
 function* repeated({
   value = '',
   key,

@@ -1,11 +1,12 @@
 /**
- * The producer retries until `--delivery-timeout`, since a broker may come back. After a few seconds the user is told why nothing is
- * acknowledged: the broker's error, or else what the cluster reports about its health.
+ * Explains a stalled producer to the user. The producer retries until `--delivery-timeout`, because a broker may come
+ * back. After a few seconds without an acknowledgement, the user is shown the broker's error, or else the cluster's
+ * health problem.
  */
 import { failureOf, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 
-/** Longer than another node takes to take over. */
+/** The delay before the notice. Longer than a failover takes. */
 const heldUpMs = 5_000
 
 export class HeldUp {
@@ -17,18 +18,18 @@ export class HeldUp {
     this.#flags = flags
   }
 
-  /** Why nothing is acknowledged, as far as anybody said. */
+  /** Why nothing is being acknowledged, or null if no broker has given a reason. */
   get reason(): string | null {
     return this.#refusal ?? this.#clusterProblem
   }
 
-  /** One of several tries. That time was over says nothing of the reason. */
+  /** Records the error of a failed attempt. Timeouts are ignored, because they do not explain the stall. */
   noteFailure(error: unknown): void {
     const name = kafkaErrorName(error)
     if (name !== null && name !== 'REQUEST_TIMED_OUT') this.#refusal = failureOf(error).message
   }
 
-  /** Resolves as `sending` does; `tell` gets a sentence where that takes long. */
+  /** Settles when `sending` does. Calls `tell` with an explanation if that takes long. */
   async during(sending: Promise<void>, tell: (sentence: string) => void): Promise<void> {
     let isUnderWay = true
     const timer = setTimeout(async () => {
@@ -46,13 +47,16 @@ export class HeldUp {
     }
   }
 
-  /** Null also where nobody can be asked, as with other brokers than tidelog. */
+  /**
+   * Returns the worst problem of a failing cluster. Null if it is not failing or its health is unavailable, as with
+   * brokers other than tidelog.
+   */
   async #askCluster(): Promise<string | null> {
     const { askCluster } = await import('../cluster/show.ts')
     const { status, problems } = await askCluster(this.#flags).catch(() => ({ status: '', problems: [] }))
     const [worst] = problems
     if (status !== 'failing' || worst === undefined) return null
-    // What follows from it stands behind the colon.
+    // Drop the part after the colon, which only describes the consequences.
     return `${worst.message.split(': ')[0]}; 'tidelog cluster health' says more`
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Templates for what `produce --count` sends: `{{.Count}}` and the like, in values, keys and headers, in the spelling of the
- * `nats` program (the dot may be left out). What is no template is text.
+ * Templates such as `{{.Count}}` in the values, keys and headers that `produce --count` sends. The syntax is that of
+ * the `nats` CLI, and the dot is optional. All other text is literal.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { exitCodes } from '../../base/errors.ts'
@@ -12,7 +12,10 @@ type Fill = (count: number) => string
 const letters = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789')
 const randomLengthMax = 1 << 20
 
-/** Each with its words, and what it is for the help. */
+/**
+ * The template fields. Each has a help text, and a `make` that takes the field's arguments and returns null if they are
+ * invalid.
+ */
 export const fields: Readonly<Record<string, { readonly help: string; make(words: readonly string[]): Fill | null }>> =
   {
     Count: { help: 'the number of the record, from 1', make: words => (words.length === 0 ? String : null) },
@@ -23,7 +26,7 @@ export const fields: Readonly<Record<string, { readonly help: string; make(words
     Random: { help: '{{Random 10 20}}: 10 to 20 random letters and digits', make: randomText },
   }
 
-/** Compiles a text; throws for a template that there is not. */
+/** Compiles a text with templates. Throws if a template is unknown or invalid. */
 export function compileTemplate(text: string): Fill {
   const parts: Fill[] = []
   let from = 0

@@ -1,4 +1,7 @@
-/** `tidelog queue`: its subcommands. A queue is a share group, so `reset` and `rm` are those of `tidelog group`. */
+/**
+ * Defines the subcommands of `tidelog queue`. A queue is a share group, so `reset` and `rm` reuse the code of `tidelog
+ * group`.
+ */
 import { type Command, Option } from 'commander'
 import { withSeekOptions } from '../group/command.ts'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'

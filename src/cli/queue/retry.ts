@@ -1,4 +1,4 @@
-/** `queue retry`. */
+/** `queue retry`: redelivers a queue's dead letters. */
 
 import { exitCodes } from '../../base/errors.ts'
 import { retryDeadLettersApi } from '../../broker/internal/queue-tools.ts'
@@ -10,7 +10,7 @@ import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, show } from '../terminal/output.ts'
 
-/** Millions of letters take minutes. */
+/** Retrying millions of dead letters takes minutes. */
 const waitMs = 3_600_000
 
 export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): Promise<void> {

@@ -10,7 +10,7 @@ import { type Column, counted, type Json, note, paint, printable, show, tableOf 
 
 interface Listed {
   readonly id: string
-  /** Why the group's coordinator did not describe it. */
+  /** Why the group's coordinator could not describe the group, or null if it did. */
   readonly problem: string | null
   readonly queues: readonly ShownQueue[]
 }
@@ -111,7 +111,7 @@ function noteProblems(id: string, queues: readonly ShownQueue[]): void {
   }
 }
 
-/** The two largest units: `3m05s`, `2d04h`. */
+/** Formats an age in its two largest units: `3m05s`, `2d04h`. */
 function ageText(ageMs: number | null): string | null {
   if (ageMs === null) return null
   const seconds = Math.floor(ageMs / 1000)

@@ -1,4 +1,7 @@
-/** Changes the identity of a refused data directory, and of its refused shards. A second run changes nothing. */
+/**
+ * Changes the identity of a data directory that the cluster refused, and of its refused shards. Running the command
+ * again changes nothing.
+ */
 import { resolve } from 'node:path'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -31,7 +34,8 @@ export async function rejoinDirectory(flags: Flags): Promise<void> {
   } catch (error) {
     throw error instanceof TidelogError ? new CliError(error.exitCode, error.message) : error
   }
-  // Run on a majority of intact nodes, the command would leave no voter.
+  // Intact directories are left unchanged on purpose: run on a majority of intact nodes, the command would leave no
+  // voter.
   if (said.length === 0)
     throw new CliError(
       exitCodes.config,

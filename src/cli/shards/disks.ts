@@ -1,4 +1,4 @@
-/** What a repeated `--data-dir` means for the settings. */
+/** Reads the settings when `--data-dir` is repeated, which starts one shard for each disk. */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
 import { isOnlyLastUsed } from '../../server/data-dir/disks.ts'

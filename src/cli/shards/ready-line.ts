@@ -1,4 +1,7 @@
-/** The ready line of a machine: what its shards say, each door once with all its addresses. */
+/**
+ * Merges the shards' ready lines into one for the machine. Each listener appears once, with the addresses of all
+ * shards.
+ */
 export function readyLineOf(lines: readonly string[], dataDir: string): string {
   const doors = new Map<string, string[]>()
   for (const line of lines) {

@@ -1,7 +1,10 @@
-/** Why a shard does not start, told to the process that runs all of them: most of it would be said by each. */
+/**
+ * A shard sends its startup error to the parent process instead of printing it, because most errors are the same in
+ * every shard.
+ */
 import { shardPlaceIn } from '../../server/settings/shards.ts'
 
-/** False for a process that is no shard, or whose machine is gone. */
+/** Returns false if this process is not a shard, or if its parent process is gone. */
 export function tellMachine(refusal: string): Promise<boolean> {
   if (shardPlaceIn(process.env) === null || !process.connected) return Promise.resolve(false)
   return new Promise(resolve => process.send?.({ refusal }, undefined, undefined, error => resolve(error === null)))

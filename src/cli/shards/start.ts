@@ -1,6 +1,7 @@
 /**
- * `tidelog start --shards N`: a process for each shard, kept running by the supervisor that local clusters have, too. What all shards
- * would refuse is refused here, before any of them is there. They write where this process does, each line with its node.
+ * `tidelog start --shards N`: runs one process for each shard, under the same supervisor as local clusters. Errors that
+ * every shard would hit are reported here, before any shard starts. The shards write to this process's standard error,
+ * and each log line names its node.
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
@@ -32,14 +33,14 @@ import { onStopSignals } from '../terminal/stop-signal.ts'
 import { readyLineOf } from './ready-line.ts'
 import { refusalIn } from './refusal.ts'
 
-/** Returns the exit code when all shards have ended. */
+/** Returns the exit code after all shards have exited. */
 export async function startShards(settings: Settings, warnings: readonly string[]): Promise<number> {
   const log = (await openLog(settings.logLevel, process.stderr.isTTY)).child({ component: 'shards' })
   for (const warning of warnings) log.warn({ component: 'settings' }, warning)
   const labels = await labelsOf(settings.disks ?? [])
   const places = await settleMachine(settings, labels, log)
   const words = [...ownProgram(), ...process.argv.slice(2)] as [string, ...string[]]
-  // Shards that join may not have their ids yet, and are counted from 1.
+  // Shards that join a cluster may not have node ids yet, so they are numbered from 1.
   const isJoining = settings.cluster !== null
   const numberOf = (place: ShardPlace) =>
     isJoining ? place.index + 1 : settingsOfShard(settings, place).cluster!.nodeId
@@ -52,7 +53,7 @@ export async function startShards(settings: Settings, warnings: readonly string[
     {
       commands: new Map([...byNode.keys()].map(node => [node, words])),
       restarts: true,
-      // After the first start, disks may have failed. A cluster of their own needs a majority of them.
+      // After the first start, some disks may have failed. Shards that form their own cluster still need a majority.
       mayLack: labels.some(label => label !== null) ? spare : 0,
       environmentOf: node => ({ ...process.env, ...environmentOfShard(byNode.get(node) as ShardPlace) }),
       onLine: null,
@@ -63,7 +64,7 @@ export async function startShards(settings: Settings, warnings: readonly string[
         refusals.add(why)
         say(why)
       },
-      // What a shard refused at the start was said, and is all that there is to say.
+      // If a shard's startup error was already printed, the supervisor's messages add nothing.
       say: text => (wasWhole || refusals.size === 0 || settings.disks !== undefined) && log.warn(text),
       onStarted: pids => log.info({ processes: Object.fromEntries(pids) }, 'each shard has its process'),
       onWhole: again => {
@@ -80,7 +81,10 @@ export async function startShards(settings: Settings, warnings: readonly string[
   return exitCode
 }
 
-/** Throws what would keep any shard from starting. */
+/**
+ * Validates the machine and returns each shard's placement. Throws on any problem that would keep a shard from
+ * starting.
+ */
 async function settleMachine(
   settings: Settings,
   labels: readonly (DiskLabel | null)[],
@@ -90,12 +94,13 @@ async function settleMachine(
   checkJournalStore(settings)
   for (const [index, label] of labels.entries())
     if (label !== null) await checkDisk(disks![index]!, { index, count: shards })
-  // The first disk may be the one that has failed.
+  // Use any disk's label, because the first disk may be the one that has failed.
   const known = labels.find(label => label !== null)
   if (settings.cluster === null && (known?.nodeId ?? 0) < 0)
     throw new TidelogError('CONFIG', 'these data directories have joined a cluster; start with --join.')
   const options = { acceptDataLoss, restore: restore !== false, shards, journalDir, warn: () => undefined }
-  // Released again for the first shard: nobody who uses the directory is disturbed.
+  // Take the lock so that a process that is using the directory is not disturbed. It is released again for the first
+  // shard.
   const lock = await (known === undefined
     ? takeDataDir(dataDir, { ...options, disk: disks ? { index: 0, count: shards } : null })
     : lockDataDir(disks![known.index]!))
@@ -123,9 +128,9 @@ async function settleMachine(
   })
 }
 
-/** Throws `CONFIG` where certificates, keys or tokens that all shards share cannot be read, or are not what they should be. */
+/** Throws `CONFIG` if the certificates, keys or tokens that all shards share are unreadable or invalid. */
 async function mustHaveFiles(settings: Settings, log: Logger): Promise<void> {
-  // What else there is to say of them each shard says.
+  // Log nothing here, because each shard logs its own messages about these files.
   const silent = log.child({}, { level: 'silent' })
   for (const tls of new Set([settings.tls, ...(settings.listeners ?? []).map(listener => listener.tls)])) {
     if (tls === null) continue
@@ -136,10 +141,13 @@ async function mustHaveFiles(settings: Settings, log: Logger): Promise<void> {
   await mustHaveTokenKeys(settings)
 }
 
-/** Between a shard's ports and the next one's there is room. */
+/** Peer ports start this far above the first Kafka port, in the gap before the next shard's ports. */
 const abovePort = 50
 
-/** Fixed for as long as this runs, and so none that the system could give to somebody while a shard is started again. */
+/**
+ * Chooses the shards' peer ports. They stay fixed while this process runs, so they are not ephemeral ports, which the
+ * OS could give to another program while a shard restarts.
+ */
 async function findPeerPorts({ port, shards }: Settings, taken: ReadonlySet<number>): Promise<number[]> {
   const found: number[] = []
   let next = port === 0 ? randomInt(10_000, 19_000) : port + abovePort

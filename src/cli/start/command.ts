@@ -1,10 +1,10 @@
 /**
- * `tidelog start`: runs a broker until it is told to stop.
+ * `tidelog start`: runs a broker until it receives a stop signal.
  *
  *     settings → log → storage, listeners → the ready line → … → a signal → finish, sync, exit 0
  *
- * What the node cannot go on after is one line and its exit code, without a farewell to
- * anybody: nothing may be acknowledged any more.
+ * On a fatal error the process logs one line and exits at once with that error's exit code. There is no graceful
+ * shutdown, because no further write may be acknowledged.
  */
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
@@ -50,11 +50,11 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
     return startShards(given.settings, given.warnings).catch(refuse)
   }
   const settings = shard === null ? given.settings : settingsOfShard(given.settings, shard)
-  // Whoever started the shards has said them.
+  // In a shard, the parent process has already logged the warnings.
   const warnings = shard === null ? given.warnings : []
   if (memoryLimit() > 0) setInterval(garbageCheck(memoryLimit()), garbageCheckMs).unref()
   const stopped = stopSignal()
-  // A start may wait for other nodes, or for its store, as long as those take.
+  // Startup may wait indefinitely for other nodes or for the object store, so a stop signal must abort it.
   const unwanted = new AbortController()
   stopped.then(() => unwanted.abort())
   const { openLog } = await import('../../server/logging/log.ts')
@@ -68,9 +68,9 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   for (const warning of warnings) log.warn({ component: 'settings' }, warning)
   try {
     const { Server } = await import('../../server/server.ts')
-    // Whoever waited for the ready line may be gone; that ends nothing.
+    // The process that waited for the ready line may have exited. That must not stop the broker.
     process.stdout.on('error', () => undefined)
-    // A stateless node that has to give up its data directory is closed, and opened again.
+    // A stateless node that has to discard its data directory is closed and then reopened.
     for (let discard: Discard | null = null; ; ) {
       const discarded = Promise.withResolvers<Discard>()
       const over = new AbortController()
@@ -104,7 +104,7 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   }
 }
 
-/** `kafka=localhost:9092 text=localhost:9091`: a door that is closed is left out. */
+/** Example: `kafka=localhost:9092 text=localhost:9091`. Disabled listeners are left out. */
 function doorsText(doors: Doors): string {
   const { more, ...first } = doors
   return Object.entries({ ...first, ...Object.fromEntries(more) })
@@ -114,14 +114,18 @@ function doorsText(doors: Doors): string {
 
 function consoleUrl({ http, kafka }: Doors, settings: Settings): string | null {
   if (http === null || settings.console === 'off') return null
-  // A browser cannot open the address that stands for all interfaces. With TLS it needs a name of the certificate, as Kafka's clients do.
+  // A browser cannot open a wildcard address. With TLS it needs a host name that is in the certificate, as Kafka
+  // clients do.
   const isEverywhere = ['0.0.0.0', '::'].includes(http.host)
   const isAsKafka = isEverywhere || (settings.tls !== null && http.host === kafka.host)
   const host = (isAsKafka ? settings.advertise?.host : undefined) ?? (isEverywhere ? 'localhost' : http.host)
   return `${settings.tls === null ? 'http' : 'https'}://${addressText({ host, port: http.port })}/`
 }
 
-/** The compiled sources are saved when everything is loaded, for a faster next start: a killed process saves nothing. */
+/**
+ * Saves the compile cache once everything is loaded, to speed up the next start. Saving only at exit would lose it if
+ * the process is killed.
+ */
 function keepCompiled(): void {
   setTimeout(() => {
     flushCompileCache()
@@ -129,7 +133,7 @@ function keepCompiled(): void {
   }, 2_000).unref()
 }
 
-/** What our image says besides, where it is not told who may come in. */
+/** In the container image, this hint is appended to an error that mentions `--insecure-listen`. */
 const triedOut =
   " To try it out, for this machine only: 'docker run -e TIDELOG_INSECURE_LISTEN=true -p 127.0.0.1:9092:9092 …'."
 
@@ -158,7 +162,9 @@ function failFast(log: Logger, thrown: unknown): never {
   process.exit(exitCodeOf(error))
 }
 
-/** An operating error says what, where and what to do; anything else is a fault of this program. */
+/**
+ * An operational error (`TidelogError`) says what failed, where, and what to do. Any other error is reported as a bug.
+ */
 function sentenceOf(error: unknown): string {
   if (!(error instanceof TidelogError)) {
     const text = error instanceof Error ? `${error.name}: ${error.message}` : String(error)

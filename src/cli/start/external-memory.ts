@@ -1,11 +1,15 @@
 /**
- * How V8 counts the memory of buffers. On its own it looks through the whole heap each time another 64 MiB lie outside of it, which a
- * log cache that fills does all the time: that took a tenth of what producing cost. With this flag buffers count with the heap, whose
- * bound grows with it. Later versions of V8 do so by themselves and do not know the flag; they would complain about it on standard error.
+ * Changes how V8 accounts for the memory of buffers. By default V8 runs a full garbage collection each time external
+ * memory grows by 64 MiB. A filling log cache triggers that constantly, which took a tenth of the cost of producing.
+ * With this flag, buffers count towards the heap limit, which grows with the heap. Later V8 versions do this by default
+ * and would complain about the unknown flag on standard error.
  */
 import { setFlagsFromString } from 'node:v8'
 
-/** V8 refuses compiled code that was saved under other flags: to be called when the compile cache is on the disk. */
+/**
+ * Call this after the compile cache has been saved, because V8 rejects cached code that was saved under different
+ * flags.
+ */
 export function countBuffersWithHeap(): void {
   if (process.versions.v8.startsWith('13.6.')) setFlagsFromString('--external-memory-accounted-in-global-limit')
 }

@@ -1,4 +1,7 @@
-/** A start that is told to stop ends at its next step. Some steps wait without end, such as the one for free disk space. */
+/**
+ * Bounds how long a starting broker takes to react to a stop signal. Startup normally ends at its next step, but some
+ * steps wait indefinitely, such as the wait for free disk space.
+ */
 import type { Clock } from '../../io/clock.ts'
 
 /** Less than the ten seconds after which Docker kills a container. */

@@ -1,4 +1,4 @@
-/** `tidelog store check`: what a store can do, as it shows when it is tried. */
+/** `tidelog store check`: tests which required behaviours an object store has. */
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { checkStore, type Finding, type StoreTry } from '../../platform/store/check.ts'
 import { openStore } from '../../platform/store/open.ts'
@@ -6,7 +6,7 @@ import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { show, tableOf } from '../terminal/output.ts'
 
-/** What is not there without it. */
+/** For each test, the feature that does not work if the test fails. */
 const neededBy: Readonly<Record<StoreTry, string>> = {
   'reads back': 'everything',
   'checks sums': 'nothing',

@@ -1,4 +1,7 @@
-/** `tidelog store`: what can be said to it. What each word does is in a file of its own, loaded when it is used. */
+/**
+ * Defines the subcommands and options of `tidelog store`. Each subcommand is implemented in its own file, which is
+ * loaded on use.
+ */
 import { type Command, InvalidArgumentError } from 'commander'
 import { pricesPattern } from '../../config/store-prices.ts'
 import { brokersOption, httpOption, outputOption, verb, yesOption } from '../terminal/options.ts'

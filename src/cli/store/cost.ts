@@ -1,4 +1,4 @@
-/** `tidelog store cost`: the brokers' counts of requests and their topics' bytes in the store, times what they cost. */
+/** `tidelog store cost`: multiplies the brokers' object store requests and their topics' stored bytes by the prices. */
 import { exitCodes } from '../../base/errors.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { amazonsReplicationPrices, imaginedLoad, type MonthlyCost, monthlyCost } from '../../config/monthly-cost.ts'
@@ -25,7 +25,7 @@ interface CostFlags extends BrokerFlags, HttpFlags, OutputFlags {
   readonly nodes?: number
 }
 
-/** What one broker has counted. */
+/** One broker's metrics (as Prometheus text), uptime and identity. */
 interface Counts {
   readonly text: string
   readonly uptimeSeconds: number
@@ -66,7 +66,7 @@ async function countsAt(door: HttpDoor): Promise<Counts> {
   return { text, uptimeSeconds: typeof told === 'number' ? Math.max(told, 1) : 1, nodeId, clusterId }
 }
 
-/** With `--http`, or where there is only one, of that broker alone. */
+/** Collects the metrics of all brokers. With `--http`, or if there is only one broker, collects only that broker's. */
 async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missing: string[] }> {
   const door = await findHttpDoor(flags)
   await refuseAnotherBroker(door, flags)
@@ -86,7 +86,7 @@ async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missi
   return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
 }
 
-/** A shared listener leads to no particular node, so each is asked at its own HTTP address. */
+/** A shared listener leads to no particular node, so each broker is queried at its own HTTP address. */
 async function countsBehind({ brokers }: BrokerFlags, door: HttpDoor, own: Counts) {
   const nodes = (await allNodes(parseBrokers(brokers)))?.nodes.filter(({ role }) => role !== 'storage')
   if (nodes === undefined) return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
@@ -108,7 +108,7 @@ async function brokersOf({ brokers }: BrokerFlags) {
   return []
 }
 
-/** The requests that belong to no single topic. One object of a journal has records of many diskless topics. */
+/** The rows for requests that belong to no single topic. One journal object holds records of many diskless topics. */
 export function sharedRows(
   others: { readonly requestsPerDay: number; readonly dollarsPerDay: number },
   requests: readonly { readonly purpose: string; readonly perDay: number; readonly dollarsPerDay: number }[],
@@ -125,14 +125,17 @@ export function sharedRows(
   ]
 }
 
-/** For each counter the gauge that has its rise in the last minutes. */
+/** For each counter, the gauge that holds its increase over the last few minutes. */
 const recentOf = {
   tidelog_store_requests_total: 'tidelog_store_recent_requests',
   tidelog_topic_store_requests_total: 'tidelog_topic_store_recent_requests',
   tidelog_topic_produced_bytes_total: 'tidelog_store_recent_produced_bytes',
 }
 
-/** Of one broker, at its recent load. Release 001570d has only the counts since its start. */
+/**
+ * Extrapolates one broker's recent rate of a counter to a day. Release 001570d has no recent gauges, so its totals
+ * since startup are used.
+ */
 export function perDayAt(
   { text, uptimeSeconds }: Pick<Counts, 'text' | 'uptimeSeconds'>,
   counter: keyof typeof recentOf,
@@ -153,7 +156,7 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
   const { uptimeSeconds } = all[0] as Counts
   const measuredSeconds = Math.round(Math.min(...all.map(one => recentSecondsIn(one.text) ?? one.uptimeSeconds)))
   const prices = pricesOf(flags.prices ?? (await pricesAt(flags)) ?? amazonsPrices)
-  /** Over all brokers: each reports the partitions that it leads. */
+  /** Sums a metric over all brokers, each of which reports the partitions that it leads. */
   const totalOf = (samplesAt: (one: Counts) => Sample[]): Sample[] => {
     const each = all.flatMap(samplesAt)
     const groups = Map.groupBy(each, ({ labels }) => JSON.stringify([...labels]))
@@ -181,7 +184,8 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
       dollarsPerDay: dollarsOfRoom(prices, bytes) + sumOf(own, 'dollarsPerDay'),
     }
   })
-  // Copies of the metadata, lists of the sweep, and what topics had that are deleted.
+  // The remaining requests: metadata snapshots, the sweep's listings, and requests of topics that have since been
+  // deleted.
   const others = {
     requestsPerDay: sumOf(requests, 'perDay') - sumOf(topics, 'requestsPerDay'),
     dollarsPerDay: sumOf(requests, 'dollarsPerDay') - sumOf(ofTopics, 'dollarsPerDay'),
@@ -261,7 +265,10 @@ function monthText({ producedBytesPerSecond, prices, store, replicated }: Monthl
   )
 }
 
-/** As the broker is set up; null where none answers at its Kafka port, or it has no such setting. */
+/**
+ * Reads the broker config `tidelog.store.prices`. Returns null if no broker responds on its Kafka port, or the broker
+ * has no such config.
+ */
 async function pricesAt({ brokers }: BrokerFlags): Promise<string | null> {
   for (const address of parseBrokers(brokers)) {
     const told = await brokerConfigAt(address, 'tidelog.store.prices').catch(() => undefined)
@@ -285,7 +292,9 @@ interface Sample {
   readonly value: number
 }
 
-/** Lines of one metric in Prometheus' text form. Label values escape quotes, backslashes and line ends. */
+/**
+ * Parses the samples of one metric from Prometheus' text format. Label values escape quotes, backslashes and newlines.
+ */
 function samples(text: string, metric: string): Sample[] {
   return text.split('\n').flatMap(line => {
     if (!line.startsWith(`${metric}{`) && !line.startsWith(`${metric} `)) return []

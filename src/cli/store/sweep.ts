@@ -1,4 +1,4 @@
-/** `store sweep`: shows where the sweep of the object store has stopped, and lets it go on with `--yes`. */
+/** `store sweep`: shows why the sweep of orphaned objects has stopped, and resumes it with `--yes`. */
 import { exitCodes } from '../../base/errors.ts'
 import { sweepStoreApi } from '../../broker/internal/sweep-store.ts'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -37,7 +37,7 @@ export async function sweepStore(flags: BrokerFlags & OutputFlags & { readonly y
 
 type WithNode = <T>(task: (broker: Asking) => Promise<T>) => Promise<T>
 
-/** Only the controller sweeps. */
+/** Returns a function that runs a task on a connection to the controller, because only the controller sweeps. */
 async function controllerOf({ brokers }: BrokerFlags): Promise<WithNode> {
   const given = parseBrokers(brokers)
   const all = await allNodes(given)

@@ -1,6 +1,6 @@
 /**
- * What other tools call our commands: those of Kafka (`kafka-topics --create --topic tides`), rpk, kaf and kcat. People have
- * them in their fingers and in their scripts, so they work here, too.
+ * Accepts the command and option names of other tools: Kafka's (`kafka-topics --create --topic tides`), rpk, kaf and
+ * kcat. Users know these names and have them in their scripts.
  */
 import { type Command, Option } from 'commander'
 
@@ -42,12 +42,12 @@ const subcommands: Readonly<Record<'topic' | 'group' | 'queue', Words>> = {
   },
 }
 
-/** The one that the help shows beside ours; null where ours is what most tools say. */
+/** The alias that the help shows next to the subcommand's name. Null if most tools use the same name as tidelog. */
 export function shownWord(name: string): string | null {
   return { ls: 'list', info: 'describe', rm: 'delete' }[name] ?? null
 }
 
-/** The same in our words, as far as they are known; what is not is for the parser to refuse. */
+/** Translates known aliases in the arguments to tidelog's names. Unknown words are left for the parser to reject. */
 export function inOurWords(words: readonly string[]): string[] {
   const [first, second, ...rest] = words
   if (first === undefined) return []
@@ -58,7 +58,7 @@ export function inOurWords(words: readonly string[]): string[] {
     return [verb, ...withNameFirst('topic', words.slice(1))]
   }
   if (verb !== 'topic' && verb !== 'group' && verb !== 'queue') return [verb, ...words.slice(1)]
-  // `kaf topics` lists them.
+  // `kaf topics` lists the topics.
   if (second === undefined) return first.endsWith('s') ? [verb, 'ls'] : [verb]
   // `rpk topic produce tides`.
   if (verb === 'topic' && (second === 'produce' || second === 'consume')) return [second, ...rest]
@@ -70,7 +70,7 @@ function ours(words: Words, word: string): string {
   return Object.keys(words).find(name => words[name]?.includes(word)) ?? word
 }
 
-/** What Kafka's own tools are told to do by an option. */
+/** Kafka's tools select the action with an option. This maps each such option to a subcommand. */
 const actions: Readonly<Record<string, string>> = {
   '--list': 'ls',
   '--describe': 'info',
@@ -80,7 +80,7 @@ const actions: Readonly<Record<string, string>> = {
   '--reset-offsets': 'seek',
 }
 
-/** `--bootstrap-server H --delete --topic tides` is `rm tides --bootstrap-server H`. */
+/** Turns `--bootstrap-server H --delete --topic tides` into `rm tides --bootstrap-server H`. */
 function withActionFirst(verb: 'topic' | 'group', words: readonly string[]): readonly string[] {
   const at = words.findIndex(word => Object.hasOwn(actions, word))
   if (at < 0) return words
@@ -90,7 +90,7 @@ function withActionFirst(verb: 'topic' | 'group', words: readonly string[]): rea
   return [action === 'info' && !isNamed ? 'ls' : action, ...rest]
 }
 
-/** What is named by an option there is an argument here. */
+/** Turns Kafka's `--topic NAME` or `--group NAME` into the first positional argument. */
 function withNameFirst(option: 'topic' | 'group', given: readonly string[]): readonly string[] {
   const flag = `--${option}`
   const words = given.flatMap(word => (word.startsWith(`${flag}=`) ? splitAt(word, flag.length) : [word]))
@@ -100,7 +100,7 @@ function withNameFirst(option: 'topic' | 'group', given: readonly string[]): rea
 
 const splitAt = (word: string, at: number) => [word.slice(0, at), word.slice(at + 1)]
 
-/** Options of other tools that mean what one of ours does. */
+/** Options of other tools, mapped to tidelog's equivalents. */
 const options: Readonly<Record<string, string>> = {
   '--bootstrap-server': '--brokers',
   '--broker-list': '--brokers',
@@ -113,7 +113,7 @@ const options: Readonly<Record<string, string>> = {
   '--record-size': '--size',
 }
 
-/** Lets a command, and those below it, take such options for those that it has. */
+/** Adds the other tools' options as hidden aliases to a command and its subcommands. */
 export function takeOtherOptions(command: Command): void {
   for (const each of command.commands) takeOtherOptions(each)
   const offset = command.options.find(({ long }) => long === '--offset')
@@ -126,7 +126,10 @@ export function takeOtherOptions(command: Command): void {
   }
 }
 
-/** Without one it begins there anyway; with a group that is new, too. */
+/**
+ * `--from-beginning` is an alias of `--offset beginning`. That is already the default without a group, and for a new
+ * group.
+ */
 function fromBeginning(offset: Option): Option {
   const flag = new Option('--from-beginning').hideHelp().preset('beginning')
   flag.attributeName = () => offset.attributeName()
@@ -136,7 +139,7 @@ function fromBeginning(offset: Option): Option {
 function sameOption(option: Option, name: string): Option {
   const same = new Option(option.flags.replace(/^.*--[\w-]+/, name)).hideHelp()
   if (option.parseArg !== undefined) same.argParser(option.parseArg)
-  // Both are kept in one place, so that whoever asks for ours is given either.
+  // Store the alias under the original option's name, so that the command sees either spelling.
   same.attributeName = () => option.attributeName()
   return same
 }

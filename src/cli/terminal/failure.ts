@@ -1,12 +1,12 @@
 /**
- * How a command ends when it cannot do what it was asked: one line that says what, where and what to do, and an exit code.
- * Whatever a Kafka client throws is brought into that form here.
+ * A failed command ends with an exit code and one line that says what failed, where, and what to do. This file converts
+ * the Kafka client's errors to that form.
  */
 import { exitCodes, systemCode, TidelogError } from '../../base/errors.ts'
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
-/** What a command says before it ends. */
+/** An error with the message and the exit code with which a command ends. */
 export class CliError extends Error {
   override readonly name = 'CliError'
   readonly exitCode: number
@@ -17,15 +17,18 @@ export class CliError extends Error {
   }
 }
 
-/** Whoever read the output has closed it, as `head` does: no failure, and nothing more to do. */
+/** The reader of standard output has closed it, as `head` does. The command stops, and this is not a failure. */
 export class OutputClosed extends Error {
   override readonly name = 'OutputClosed'
 }
 
-/** As shells tell it of a program that a Ctrl-C ended. */
+/** The exit code that shells report for a program ended by Ctrl-C. */
 export const interruptedExitCode = 130
 
-/** The sentence and the exit code for whatever was thrown, of several tries for the last; `doing` is what failed, as in `create topic tides`. */
+/**
+ * Converts any thrown value to a `CliError`. If it holds the errors of several attempts, the last is used. `doing`
+ * names the failed action, such as `create topic tides`.
+ */
 export function failureOf(error: unknown, doing = ''): CliError {
   if (error instanceof CliError) return error
   const before = doing === '' ? '' : `${doing}: `
@@ -49,12 +52,12 @@ export function failureOf(error: unknown, doing = ''): CliError {
   return new CliError(exitCodes.runtime, `${before}${last === undefined ? String(error) : last.message}`)
 }
 
-/** The same for a Kafka error that a response names. */
+/** Like `failureOf`, for a Kafka error in a response. */
 export function refusalOf(doing: string, name: string, message: string): CliError {
   return new CliError(exitCodeOf(name), `${doing}: ${sentenceOf({ apiId: name, message })}`)
 }
 
-/** Does something, and says of a failure what it was that failed. */
+/** Runs `work`, and converts a failure to a `CliError` that names the action `doing`. */
 export async function attempt<T>(doing: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -66,7 +69,7 @@ export async function attempt<T>(doing: string, work: () => Promise<T>): Promise
   }
 }
 
-/** The name of the (last) Kafka error in what was thrown, such as `MESSAGE_TOO_LARGE`; null for anything else. */
+/** Returns the name of the last Kafka error within `error`, such as `MESSAGE_TOO_LARGE`, or null if there is none. */
 export function kafkaErrorName(error: unknown): string | null {
   return everyError(error).findLast(isKafkaError)?.apiId ?? null
 }
@@ -76,7 +79,7 @@ interface KafkaError extends Error {
   readonly serverErrorMessage?: string | null
 }
 
-/** The error, those it sums up and its causes, outermost first. */
+/** Flattens an error, its aggregated errors and its causes into a list, outermost first. */
 export function everyError(error: unknown): Error[] {
   const found: Error[] = []
   const visit = (each: unknown) => {
@@ -102,7 +105,7 @@ function isOfNetwork(error: Error): boolean {
 
 const clusterHealth = "'tidelog cluster health' says more"
 
-/** What to do about the refusals that people meet most. */
+/** Advice for the Kafka errors that users meet most often. */
 const advice: Readonly<Record<string, string>> = {
   TOPIC_ALREADY_EXISTS: 'choose another name, or add --if-not-exists',
   NON_EMPTY_GROUP: 'stop its members first',

@@ -1,10 +1,16 @@
-/** Ctrl-C and SIGTERM for commands that have something to finish: the first asks, the second ends at once. */
+/**
+ * Handles Ctrl-C and SIGTERM for commands that must clean up. The first signal requests a graceful stop, and the second
+ * exits at once.
+ */
 import { constants } from 'node:os'
 
-/** npm passes on to what it runs the signal that the terminal sends it as well: that is one Ctrl-C, not two. */
+/**
+ * Signals this close together count as one Ctrl-C: npm forwards the signal to its child, which also gets it from the
+ * terminal.
+ */
 const sameKeystrokeMsMax = 200
 
-/** Aborted by the first signal. */
+/** Returns an `AbortSignal` that the first SIGINT or SIGTERM aborts. */
 export function interrupted(): AbortSignal {
   const controller = new AbortController()
   let firstMs = 0

@@ -1,7 +1,7 @@
 /**
- * Lines of standard input or of files, as bytes: each without its end (LF or CR LF), the last one also where it has none, and
- * the same however an editor saved them. They come in handfuls, as many as are there, so that whoever waits for them can send
- * what it has before it waits for more.
+ * Reads lines as bytes from standard input or files. The line ending (LF or CR LF) is removed, and the last line needs
+ * none. The result does not depend on how an editor saved the file. Lines are yielded in chunks of all that are
+ * available, so that the caller can send them before it waits for more.
  */
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
@@ -22,11 +22,14 @@ export interface Line {
 
 export interface LineOptions {
   readonly signal: AbortSignal
-  /** A line is every byte up to the next newline, whatever it is. */
+  /** Take every byte up to the next newline as it is, without decoding or removing a CR. */
   readonly raw: boolean
 }
 
-/** `paths` empty, or `-`, is standard input. Ends early, after whole lines, when the signal comes. */
+/**
+ * Reads standard input if `paths` is empty, and for the path `-`. If the signal is aborted, ends early after a complete
+ * line.
+ */
 export async function* linesOf(paths: readonly string[], options: LineOptions): AsyncGenerator<readonly Line[]> {
   const { signal } = options
   for (const path of paths.length === 0 ? ['-'] : paths) {
@@ -62,7 +65,7 @@ async function* linesIn(
   yield splitter.end()
 }
 
-/** Cuts bytes into lines; what has no end yet waits for the next bytes. */
+/** Splits bytes into lines. An incomplete line is buffered until more bytes arrive. */
 export class Splitter {
   readonly #source: string
   readonly #decoder: Utf8Decoder | null
@@ -79,7 +82,7 @@ export class Splitter {
     return this.#cut(this.#decoder === null ? chunk : this.#decoder.push(chunk))
   }
 
-  /** The last line, where it has no end. */
+  /** Returns the last line if it has no line ending. */
   end(): Line[] {
     const lines = this.#decoder === null ? [] : this.#cut(this.#decoder.end())
     if (this.#restBytes === 0) return lines
@@ -119,7 +122,10 @@ export class Splitter {
     )
   }
 
-  /** One record with returns in it, or many lines as old Macintoshes wrote them: only its owner knows. */
+  /**
+   * The input may be one record that contains carriage returns, or many lines with classic Mac line endings. Only the
+   * user knows which.
+   */
   #endsInReturns(): CliError {
     return new CliError(
       exitCodes.runtime,

@@ -1,4 +1,4 @@
-/** Options that many verbs share, each with one name and one meaning. */
+/** Options that many commands share, each with one name and one meaning. */
 import { type Command, Option } from 'commander'
 import { shownWord } from './command-aliases.ts'
 import { type OutputFormat, outputFormats } from './output.ts'
@@ -39,7 +39,7 @@ export function yesOption(): Option {
   return new Option('-y, --yes', 'apply the change; without this flag, only show it')
 }
 
-/** A verb, or one below another, that takes exactly the arguments that it names. */
+/** Defines a command or subcommand that rejects excess arguments. */
 export function verb(parent: Command, usage: string, description: string): Command {
   const command = parent.command(usage).description(description).allowExcessArguments(false)
   const { outputError } = command.configureOutput()
@@ -48,7 +48,7 @@ export function verb(parent: Command, usage: string, description: string): Comma
   return word === null ? command : command.alias(word)
 }
 
-/** `topic config tides retention.ms=1` lacks the option before the pair. */
+/** Adds a hint if the user gave NAME=VALUE without its option, as in `topic config tides retention.ms=1`. */
 function withPairHint({ options, args, registeredArguments }: Command, error: string): string {
   const option = options.find(({ flags }) => flags.endsWith('<NAME=VALUE>'))
   const hasPair = args.slice(registeredArguments.length).some(word => word.includes('='))

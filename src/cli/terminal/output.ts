@@ -1,6 +1,6 @@
 /**
- * What commands print: data on standard output, in the form that was asked for, everything else on standard error. Colour
- * only on a terminal, and not where NO_COLOR is set.
+ * Output of commands. Data goes to standard output in the requested format, and everything else to standard error.
+ * Colour is used only on a terminal, and not if NO_COLOR is set.
  */
 import { writeSync } from 'node:fs'
 import { exitCodes } from '../../base/errors.ts'
@@ -10,15 +10,15 @@ import { oneLine } from './say.ts'
 export const outputFormats = ['table', 'json', 'yaml', 'name'] as const
 export type OutputFormat = (typeof outputFormats)[number]
 
-/** What JSON can say. */
+/** Any JSON value. */
 export type Json = string | number | boolean | null | readonly Json[] | { readonly [name: string]: Json | undefined }
 
-/** The same thing in each form. */
+/** A command's result in each output format. */
 export interface Shown {
-  /** For `json` and `yaml`: the documented shape. */
+  /** For `json` and `yaml`: the documented structure. */
   readonly data: Json
   readonly table: () => string
-  /** For `name`: a line each. */
+  /** For `name`: the names, printed one per line. */
   readonly names: () => readonly string[]
 }
 
@@ -42,7 +42,10 @@ export async function show(format: OutputFormat, { data, table, names }: Shown):
 let closed: Error | null = null
 let isWatched = false
 
-/** Resolves when the reader has taken it; rejects with `OutputClosed` when there is none any more. */
+/**
+ * Writes to standard output, and resolves when the data has been flushed. Rejects with `OutputClosed` if the reader has
+ * closed the pipe.
+ */
 export function write(data: string | Uint8Array): Promise<void> {
   const { stdout } = process
   if (!isWatched) {
@@ -67,23 +70,23 @@ function outputFailure(error: Error): Error {
   )
 }
 
-/** A remark on standard error, without the program's name: it is no error. */
+/** Prints a remark on standard error. Unlike an error, it is not prefixed with the program's name. */
 export function note(text: string): void {
   try {
     writeSync(2, `${oneLine(text)}\n`)
   } catch {
-    // Nobody listens.
+    // Standard error is closed, so there is nowhere to report this.
   }
 }
 
 export interface Column<Row> {
   readonly title: string
   readonly of: (row: Row) => string | number | null
-  /** Numbers stand right. */
+  /** Right-align the column, as for numbers. */
   readonly right?: boolean
 }
 
-/** Columns as wide as their widest cell; null is a dash. */
+/** Formats a table. Each column is as wide as its widest cell, and null is printed as a dash. */
 export function tableOf<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cells = rows.map(row => columns.map(column => printable(column.of(row))))
   const widths = columns.map(({ title }, i) => cells.reduce((max, row) => Math.max(max, row[i]!.length), title.length))
@@ -96,7 +99,7 @@ export function tableOf<Row>(columns: readonly Column<Row>[], rows: readonly Row
   return [paint('bold', head), ...cells.map(line)].map(text => `${text}\n`).join('')
 }
 
-/** What a name or a message holds must not steer the terminal. */
+/** Replaces control characters, so that a name or message cannot inject terminal escape sequences. */
 export function printable(cell: string | number | null): string {
   if (cell === null) return '-'
   return String(cell).replaceAll(/\p{Cc}/gu, '·')
@@ -114,7 +117,10 @@ function hasColour(): boolean {
   return process.stdout.isTTY === true && (NO_COLOR === undefined || NO_COLOR === '')
 }
 
-/** Block style, a list item or a name per line; text in quotes unless it can be nothing else. */
+/**
+ * Formats YAML in block style, with one list item or key per line. Strings are quoted unless they cannot be mistaken
+ * for another type.
+ */
 export function yamlOf(data: Json): string {
   const lines = yamlLines(data)
   return lines.map(line => `${line}\n`).join('')
@@ -145,7 +151,7 @@ function yamlScalar(value: Json): string {
 
 export { bytesText } from '../../base/bytes-text.ts'
 
-/** Times as ISO 8601 in UTC; -1 stands for none. */
+/** Formats a timestamp as ISO 8601 in UTC. Returns null for a missing timestamp, such as -1. */
 export function timeText(timestampMs: number | null): string | null {
   if (timestampMs === null || timestampMs < 0 || !Number.isFinite(timestampMs) || timestampMs > 8.64e15) return null
   return new Date(timestampMs).toISOString()

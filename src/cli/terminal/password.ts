@@ -1,4 +1,7 @@
-/** Passwords for a command: from a file, from standard input, or typed without being shown. Never from a flag: those are seen by everybody. */
+/**
+ * Reads a password from a file, from standard input, or from a prompt without echo. Never from a flag, because other
+ * users of the machine can see command lines.
+ */
 import { readFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'

@@ -1,4 +1,4 @@
-/** How far a long command has come: one line on standard error that is written over, on a terminal only. */
+/** A progress line on standard error that is overwritten in place. Shown only on a terminal. */
 
 const everyMs = 200
 
@@ -11,7 +11,7 @@ export class Progress implements Disposable {
     this.#isShown = isWanted && process.stderr.isTTY === true
   }
 
-  /** `text` is asked for only when it is shown. */
+  /** Updates the line. `text` is called only if the line is actually printed. */
   tell(text: () => string): void {
     if (!this.#isShown) return
     const nowMs = performance.now()
@@ -22,7 +22,7 @@ export class Progress implements Disposable {
     this.#width = line.length
   }
 
-  /** Takes the line away, so that what follows has it for itself. */
+  /** Erases the progress line, so that the next output starts on a clean line. */
   clear(): void {
     if (this.#width > 0) process.stderr.write(`\r${' '.repeat(this.#width)}\r`)
     this.#width = 0

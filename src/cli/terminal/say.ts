@@ -1,12 +1,12 @@
-/** What a person at the terminal is told: one line on standard error, "what, where, what to do". */
+/** Prints an error for the user as one line on standard error: what failed, where, and what to do. */
 import { writeSync } from 'node:fs'
 
-/** Written before it returns: the process may be about to end. */
+/** Writes synchronously, because the process may be about to exit. */
 export function say(message: string): void {
   try {
     writeSync(2, `tidelog: ${oneLine(message)}\n`)
   } catch {
-    // Nobody listens; the exit code still tells.
+    // Standard error is closed. The exit code still reports the failure.
   }
 }
 

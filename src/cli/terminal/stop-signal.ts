@@ -1,19 +1,23 @@
 /**
- * How a broker is told to stop: a signal from whoever started it, the keys Ctrl-C and Ctrl-\, or the end of its terminal. All of
- * them mean the same orderly stop; only a second one that somebody sends on purpose ends the process at once.
+ * The signals that stop a broker: a signal from its supervisor, Ctrl-C, Ctrl-\, or the closing of its terminal. All of
+ * them start the same graceful shutdown. Only a second, deliberate signal ends the process at once.
  */
 import { constants } from 'node:os'
 
 const stopSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGBREAK'] as const
 export type StopSignal = (typeof stopSignals)[number]
 
-/** npm passes on to its scripts the SIGINT that the terminal sends them as well: that is one Ctrl-C, not two. */
+/**
+ * SIGINTs this close together count as one Ctrl-C: npm forwards the signal to its scripts, which also get it from the
+ * terminal.
+ */
 const sameKeystrokeMsMax = 1_000
 
 /**
- * Resolves with the first signal to stop; the second ends the process, with the code that shells give to such an end. One of several
- * nodes that were started together hears of the same stop twice where all processes of a service get the signal: who has started them
- * ends the one that takes too long.
+ * Resolves with the first stop signal. A second signal exits at once, with the code that shells use for that signal.
+ *
+ * A node that a parent tidelog process started ignores further signals: if all processes of a service are signalled, it
+ * receives the same stop twice. The parent kills a node that takes too long.
  */
 export function stopSignal(environment: NodeJS.ProcessEnv = process.env): Promise<StopSignal> {
   const hasParent = environment['TIDELOG_STOPS_WITH_PARENT'] === '1' && process.connected
@@ -34,7 +38,10 @@ export function stopSignal(environment: NodeJS.ProcessEnv = process.env): Promis
   })
 }
 
-/** Calls back each time that somebody asks for the end on purpose. */
+/**
+ * Calls `onAsked` for each deliberate stop request. Duplicates of the same signal from npm or a closing terminal are
+ * dropped.
+ */
 export function onStopSignals(
   onAsked: (signal: StopSignal) => void,
   environment: NodeJS.ProcessEnv = process.env,
@@ -45,7 +52,7 @@ export function onStopSignals(
     const nowMs = performance.now()
     const isEcho = signal === 'SIGINT' && npmScript !== undefined
     if (firstMs !== null) {
-      // The kernel and the shell both send one when a terminal closes.
+      // The kernel and the shell both send SIGHUP when a terminal closes.
       if (signal === 'SIGHUP' || (isEcho && nowMs - firstMs <= sameKeystrokeMsMax)) return
     }
     firstMs ??= nowMs
@@ -55,13 +62,14 @@ export function onStopSignals(
     if (signal !== 'SIGHUP' || !outlivesTerminal(environment)) process.on(signal, onSignal)
     else process.on(signal, () => undefined)
   }
-  // Sent by tools that rotate logs; without a listener it would end the process without a word.
+  // Log rotation tools send SIGUSR2. Without a listener it would silently kill the process.
   process.on('SIGUSR2', () => undefined)
 }
 
 /**
- * Whether it was started to go on when its terminal closes. `nohup` has its program ignore the signal, and Node undoes that before
- * it runs anything: `bin/tidelog` looks before, and shells leave the name of what they started in `_`.
+ * Whether the process was started to survive the closing of its terminal, as with `nohup`. `nohup` sets SIGHUP to be
+ * ignored, but Node resets that before it runs any code. So `bin/tidelog` checks it before Node starts and sets
+ * TIDELOG_IGNORES_HANGUP. Shells also leave the name of the command that they started in `_`.
  */
 export function outlivesTerminal(environment: NodeJS.ProcessEnv): boolean {
   const { TIDELOG_IGNORES_HANGUP: ignored, _: command = '' } = environment

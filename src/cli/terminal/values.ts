@@ -1,4 +1,4 @@
-/** What people write for numbers, durations, sizes, times and positions, and what they are told when it is none of these. */
+/** Parsers for option values (numbers, durations, sizes, times and log positions), with their error messages. */
 import { InvalidArgumentError } from 'commander'
 
 const unitsMs: Readonly<Record<string, number>> = {
@@ -10,7 +10,7 @@ const unitsMs: Readonly<Record<string, number>> = {
   w: 604_800_000,
 }
 
-/** `500ms`, `30s`, `5m`, `1h`, `2d`, `1w`, `1h30m`: in milliseconds. */
+/** Parses `500ms`, `30s`, `5m`, `1h`, `2d`, `1w` or `1h30m` to milliseconds. */
 export function parseDuration(text: string): number {
   const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d|w)/g)]
   if (parts.length === 0 || parts.map(part => part[0]).join('') !== text) {
@@ -30,7 +30,7 @@ const sizes: Readonly<Record<string, number>> = {
   GB: 1e9,
 }
 
-/** `100`, `10KiB`, `1MiB`: in bytes. */
+/** Parses `100`, `10KiB` or `1MiB` to bytes. */
 export function parseBytes(text: string): number {
   const [, count, unit = ''] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text) ?? []
   const factor = sizes[unit.toUpperCase()]
@@ -39,7 +39,7 @@ export function parseBytes(text: string): number {
   return bytes
 }
 
-/** The same from 0 to `max`, which is said as `maxText`. */
+/** Like `parseBytes`, but rejects sizes above `max`. The error message shows the limit as `maxText`. */
 export function bytesUpTo(max: number, maxText: string): (text: string) => number {
   return text => {
     const bytes = parseBytes(text)
@@ -48,7 +48,7 @@ export function bytesUpTo(max: number, maxText: string): (text: string) => numbe
   }
 }
 
-/** A whole number from `min` on. */
+/** Returns a parser for integers from `min` to `max`. */
 export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return text => {
     const value = /^-?\d+$/.test(text) ? Number(text) : Number.NaN
@@ -60,7 +60,7 @@ export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
   }
 }
 
-/** Numbers of partitions: `0,2,5-7`. */
+/** Parses a list of partition numbers such as `0,2,5-7`. */
 export function parsePartitions(text: string): readonly number[] {
   const found = new Set<number>()
   for (const part of text.split(',')) {
@@ -73,14 +73,14 @@ export function parsePartitions(text: string): readonly number[] {
   return [...found].sort((a, b) => a - b)
 }
 
-/** `NAME=VALUE`; the value may be empty and may hold further equals signs. */
+/** Parses `NAME=VALUE`. The value may be empty and may contain further equals signs. */
 export function parsePair(text: string): readonly [string, string] {
   const at = text.indexOf('=')
   if (at < 1) throw new InvalidArgumentError('It must be NAME=VALUE.')
   return [text.slice(0, at), text.slice(at + 1)]
 }
 
-/** For options that may be given more than once. */
+/** Wraps a parser for an option that may be repeated, collecting its values in an array. */
 export function collect<T>(
   parse: (text: string) => T,
 ): (text: string, before: readonly T[] | undefined) => readonly T[] {
@@ -88,8 +88,8 @@ export function collect<T>(
 }
 
 /**
- * A moment, in milliseconds since 1970: `2026-11-21T10:00:00Z`, `2026-11-21 10:00` and `2026-11-21` in this machine's time
- * zone, milliseconds as they are, `-15m` for a quarter of an hour ago, `now`.
+ * Parses a time to milliseconds since 1970. Accepts `2026-11-21T10:00:00Z`, `2026-11-21 10:00` and `2026-11-21` (both
+ * in the local time zone), a number of milliseconds, `-15m` for 15 minutes ago, and `now`.
  */
 export function parseTime(text: string, nowMs = Date.now()): number {
   if (text === 'now') return nowMs
@@ -106,16 +106,16 @@ export function parseTime(text: string, nowMs = Date.now()): number {
   return timestampMs
 }
 
-/** A place in a partition's log, still without the log. */
+/** A position in a partition's log as the user gave it, not yet resolved to an offset. */
 export type Place =
   | { readonly at: 'beginning' }
   | { readonly at: 'end' }
   | { readonly at: 'offset'; readonly offset: number }
-  /** So many before the end. */
+  /** `count` offsets before the end offset. */
   | { readonly at: 'last'; readonly count: number }
   | { readonly at: 'time'; readonly timestampMs: number }
 
-/** `beginning`, `end`, an offset, `-N` for the last N, `@TIME`. */
+/** Parses `beginning`, `end`, an offset, `-N` for the last N records, or `@TIME`. */
 export function parsePlace(text: string): Place {
   if (['beginning', 'earliest', 'start', 'oldest'].includes(text)) return { at: 'beginning' }
   if (['end', 'latest', 'newest'].includes(text)) return { at: 'end' }

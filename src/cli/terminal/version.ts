@@ -1,2 +1,2 @@
-/** The version that the command line tells. */
+/** The version that `--version` prints. */
 export { version } from '../../platform/version.ts'

@@ -1,4 +1,4 @@
-/** `topic create`, `topic trim`, `topic rm`: what cannot be undone is shown first, and done with `--yes`. */
+/** `topic create`, `topic trim` and `topic rm`. Irreversible changes are only previewed unless `--yes` is given. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
 import { offsetsOf } from '../client/places.ts'
@@ -14,7 +14,10 @@ interface CreateFlags extends BrokerFlags {
   readonly ifNotExists?: boolean
 }
 
-/** A request that took so long has timed out and was repeated: the repetition then meets what the first one did. */
+/**
+ * A create request that took this long has timed out and was retried. TOPIC_ALREADY_EXISTS then refers to the topic
+ * that the first attempt created.
+ */
 const timedOutMsMin = 5000
 
 export async function createTopic(name: string, flags: CreateFlags): Promise<void> {
@@ -114,7 +117,7 @@ async function trimsOf(cluster: Cluster, topic: TopicFacts, before: Place): Prom
   })
 }
 
-/** The partitions that were asked for, all where none was. */
+/** Narrows the topic to the requested partitions, or keeps all if none were given. Throws if one does not exist. */
 export function chosen(topic: TopicFacts, partitions: readonly number[] | undefined): TopicFacts {
   if (partitions === undefined) return topic
   const missing = partitions.find(each => !topic.partitions.some(({ partition }) => partition === each))
@@ -160,7 +163,7 @@ export async function removeTopics(
     const found = rows.map(({ name }) => name)
     await attempt(`delete ${what}`, () =>
       cluster.admin.deleteTopics({ topics: found }).catch(async error => {
-        // The repetition of a request that timed out finds the topics gone.
+        // The retry of a timed-out request finds the topics already deleted, which is a success.
         if (kafkaErrorName(error) !== 'UNKNOWN_TOPIC_OR_PARTITION' || (await cluster.topics(found)).length > 0)
           throw error
       }),
@@ -169,7 +172,7 @@ export async function removeTopics(
   })
 }
 
-/** All of them, or none is touched. */
+/** Describes the topics. Unless `mayBeMissing`, throws if any is missing, so that none of them is deleted. */
 async function foundTopics(cluster: Cluster, names: readonly string[], mayBeMissing: boolean): Promise<TopicFacts[]> {
   const unique = [...new Set(names)]
   const found = await cluster.topics(unique)

@@ -1,4 +1,7 @@
-/** `tidelog topic`: what can be said to it. What each word does is in files of their own, loaded when it is used. */
+/**
+ * Defines the subcommands and options of `tidelog topic`. The subcommands are implemented in separate files, which are
+ * loaded on use.
+ */
 import type { Command } from 'commander'
 import { brokersOption, httpOption, outputOption, verb, yesOption } from '../terminal/options.ts'
 import { collect, parsePair, parsePartitions, parsePlace, wholeNumber } from '../terminal/values.ts'

@@ -1,4 +1,7 @@
-/** `topic config`: shows the configs of a topic, or changes some and leaves the others as they are; adds partitions and copies. */
+/**
+ * `topic config`: shows a topic's configs, or changes some and leaves the others as they are. Also adds partitions and
+ * changes the replication factor.
+ */
 import { ConfigResourceTypes, ConfigSources, IncrementalAlterConfigOperationTypes } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
@@ -66,7 +69,10 @@ function changeOf(name: string, added: readonly (readonly [string, string])[], d
   }
 }
 
-/** Before anything is changed; the broker would say so too, but not what was probably meant. */
+/**
+ * Rejects unknown config names before any config is changed. The broker would reject them too, but without suggesting a
+ * similar name.
+ */
 async function refuseUnknown(names: readonly string[], known: readonly ShownConfig[]): Promise<void> {
   const { nearestName } = await import('../../config/nearest-name.ts')
   const all = known.map(({ name }) => name)

@@ -31,7 +31,7 @@ export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change
   const all = known?.nodes
   const storing = all?.filter(({ role }) => role !== 'broker').map(({ nodeId }) => nodeId)
   const nodes = storing ?? (await attempt('list the brokers', () => cluster.nodeIds()))
-  // On a shared listener Metadata does not tell how many nodes there are.
+  // On a shared listener, Metadata does not reveal how many nodes there are.
   const isShared = known === null && nodes.includes(sharedBrokerId)
   if (count !== null && count > nodes.length && !isShared) {
     const there = nodes.length === 1 ? 'there is one node' : `there are ${nodes.length} nodes`
@@ -40,7 +40,7 @@ export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change
       `topic ${name} cannot have ${count} replicas: ${there}${nodes.length < (all?.length ?? 0) ? ' with the storage role' : ''}`,
     )
   }
-  // A broker that did not list its nodes does not know the request either, or has refused this user.
+  // A broker that did not list its nodes either does not support this request or has denied this user, so skip it.
   const response = known === null && !unassigns && !isShared ? null : await ask(cluster, name, change)
   const error = response === null ? 'UNSUPPORTED_VERSION' : kafkaErrorName(response.errorCode)
   if (
@@ -66,7 +66,7 @@ export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change
   } else note(`topic ${name}: the assignments of ${some} remain; --unassign lets the cluster balance them`)
 }
 
-/** Null where no broker responds. The request may be repeated. */
+/** Returns null if no broker responds. The request is idempotent, so it may be sent to several addresses. */
 async function ask({ addresses }: Cluster, name: string, { count, unassigns }: ReplicaChange) {
   const request = { name, replicationFactor: count ?? keepsFactor, unassigns }
   for (const address of addresses) {
@@ -77,7 +77,7 @@ async function ask({ addresses }: Cluster, name: string, { count, unassigns }: R
   return null
 }
 
-/** Kafka and older releases change the number of replicas only by assignments. */
+/** Apache Kafka and older tidelog releases can change the replication factor only through a partition reassignment. */
 async function assignReplicas(
   cluster: Cluster,
   { name, partitions }: TopicFacts,
@@ -104,7 +104,10 @@ const unchangedText = (name: string, count: number) =>
 const changedText = (name: string, count: number, partitions: number) =>
   `topic ${name}: ${replicasText(count)} of ${counted(partitions, 'partition')}; the brokers move the data in the background`
 
-/** Who has a copy keeps it where that goes, leaders before others; new ones go to the nodes that have the fewest of the topic. */
+/**
+ * Computes assignments with `count` replicas, and returns those that change. Existing replicas are kept where possible,
+ * leaders first. New replicas go to the nodes that have the fewest replicas of this topic.
+ */
 export function placeCopies(partitions: readonly Placed[], nodes: readonly number[], count: number): Placed[] {
   const load = new Map(nodes.map(node => [node, 0]))
   const add = (node: number) => load.set(node, (load.get(node) ?? 0) + 1)

@@ -1,12 +1,13 @@
 /**
- * `topic segments`: each partition's chain, a cell per segment. Its brackets say the state: `[sealed]`, `[open>` which is
- * still being written, `[sealing|`, `(deleting)`; its width grows with its bytes.
+ * `topic segments`: draws each partition's chain, with one cell per segment. The brackets show the state: `[sealed]`,
+ * `[open>` (still being written), `[sealing|` and `(deleting)`. A cell's width grows with the segment's size.
  *
  *     partition 0   3 segments, 1.2 MiB
  *     [1@1 0..1000 512 KiB][1@2 1000..1999 498 KiB][1@3 1999.. 231 KiB>
  *
- * What the object store has says `store` behind its bytes, or `both` where disks have it as well. Which nodes have copies is said once for
- * the newest segment, and in the cell of each that lies elsewhere.
+ * After the size, `store` marks a segment that is only in the object store, and `both` one that is also on disks. The
+ * newest segment's replicas are listed once for the partition. A segment with different replicas lists them in its
+ * cell.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { findHttpDoor } from '../client/http-address.ts'
@@ -18,24 +19,24 @@ import { bytesText, counted, type Json, paint, printable, show, timeText } from 
 export interface Segment {
   readonly id: number
   readonly base: number
-  /** Null while it is not sealed. */
+  /** Null until the segment is sealed. */
   readonly end: number | null
   readonly bytes: number
   readonly state: string
   readonly writer: number
   readonly epoch: number
   readonly maxTimestamp: number | null
-  /** Where its records lie: `disk`, `both`, `store`. Brokers of before have nothing but disks. */
+  /** Where the records are stored: `disk`, `both` or `store`. Older brokers leave it out, and use only disks. */
   readonly place?: string
-  /** Nodes that have it; brokers of before do not say. */
+  /** The nodes with a replica. Older brokers leave it out. */
   readonly copies?: readonly number[]
-  /** `compaction`: it was made of older ones. */
+  /** `compaction` means that compaction produced the segment from older ones. */
   readonly sealReason?: string | null
 }
 
 export interface Chain {
   readonly partition: number
-  /** Older segments that the broker did not tell. */
+  /** The number of older segments that the broker left out of its response. */
   readonly leftOut: number
   readonly segments: readonly Segment[]
 }
@@ -111,7 +112,7 @@ interface Cell {
 }
 
 const widthMax = 48
-/** Several stand in a line. */
+/** Limits the cell width so that this many cells fit in a line. */
 const cellsInLine = 3
 
 const nodesOf = (segment: Segment | undefined): string => (segment?.copies ?? []).toSorted((a, b) => a - b).join(', ')

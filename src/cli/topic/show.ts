@@ -1,4 +1,4 @@
-/** `topic ls`, `topic info`: what there is. */
+/** `topic ls` and `topic info`: list and describe topics. */
 import { ConfigResourceTypes } from '@platformatic/kafka'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -13,7 +13,7 @@ interface ListedTopic {
   readonly name: string
   readonly partitions: number
   readonly replicationFactor: number
-  /** Null where a partition has no leader. */
+  /** Null if a partition has no leader. */
   readonly records: number | null
   readonly internal: boolean
 }
@@ -47,7 +47,10 @@ export async function listTopics(flags: BrokerFlags & OutputFlags & { readonly i
   })
 }
 
-/** Offsets from beginning to end, over all partitions; topics with a partition that nobody leads are left out. */
+/**
+ * Counts each topic's records as the sum of end offset minus start offset over its partitions. Topics with a leaderless
+ * partition are left out.
+ */
 async function recordsOf(cluster: Cluster, topics: readonly TopicFacts[]): Promise<Map<string, number>> {
   const led = topics.filter(({ partitions }) => partitions.every(({ leader }) => leader >= 0))
   const questions = led.flatMap(({ name, partitions }) =>
@@ -63,7 +66,7 @@ async function recordsOf(cluster: Cluster, topics: readonly TopicFacts[]): Promi
 
 interface ShownPartition {
   readonly partition: number
-  /** Null where there is none. */
+  /** Null if the partition has no leader. */
   readonly leader: number | null
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
@@ -92,7 +95,7 @@ export async function describeTopic(name: string, flags: BrokerFlags & OutputFla
 async function shownPartitions(cluster: Cluster, topic: TopicFacts): Promise<ShownPartition[]> {
   const led = { ...topic, partitions: topic.partitions.filter(({ leader }) => leader >= 0) }
   const ranges = await cluster.ranges(led)
-  // A shared listener names one broker as the leader of everything.
+  // A shared listener reports one broker as the leader of all partitions, so ask for the real leaders.
   const isShared = led.partitions.some(({ leader }) => leader === sharedBrokerId)
   const leaders = isShared ? await leadersAt((await cluster.nodes())[0] as Address, topic.name) : []
   return topic.partitions.map(({ partition, leader: seen, ...facts }) => {
@@ -109,7 +112,7 @@ async function shownPartitions(cluster: Cluster, topic: TopicFacts): Promise<Sho
   })
 }
 
-/** What was set for this topic and no other. */
+/** The topic's own config overrides. */
 async function overridesOf(cluster: Cluster, name: string): Promise<Record<string, string | null>> {
   const [described] = await cluster.admin.describeConfigs({
     resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: name, configurationKeys: null }],

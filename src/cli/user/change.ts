@@ -1,4 +1,7 @@
-/** `user ls`, `user add`, `user password`, `user rm`: the broker is sent what is left of a password when it was salted, never itself. */
+/**
+ * `user ls`, `user add`, `user password` and `user rm`. The broker receives only the salted SCRAM password, never the
+ * password itself.
+ */
 import { randomBytes } from 'node:crypto'
 import type * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'

@@ -1,4 +1,4 @@
-/** `tidelog user`: what can be said to it. What each word does is in `change.ts`. */
+/** Defines the subcommands and options of `tidelog user`. The implementation is in `change.ts`. */
 import type { Command } from 'commander'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
 

@@ -1,25 +1,31 @@
 /**
- * Which sealed segments the auditor looks at in a round: those of partitions that have changed, and all after a change of a node.
- * Records are never changed in place, so their identity shows a change. A round does a bounded amount of work, and the next one
- * continues there, also in the middle of a long chain.
+ * Decides which sealed segments the auditor (`repair.ts`) checks in a round: those of partitions that have changed, and
+ * all of them after a node has changed. Metadata records are immutable, so a change shows in their identity. A round
+ * does a bounded amount of work, and the next round continues from there, even in the middle of a long chain.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey } from '../../chain/segment.ts'
 import type { Metadata, Topic } from '../metadata.ts'
 
-/** What a round may still do. */
+/** The work that is still allowed in this round. */
 export interface Budget {
   partitions: number
   work: number
 }
 
-/** Audits a chain from an index on while the budget lasts. `isWaiting`: something is left that may be possible later. */
+/**
+ * Audits a chain from index `from` while the budget lasts. `isWaiting` means that some work could not be done now and
+ * should be retried later.
+ */
 export type Visit = (id: PartitionId, record: Partition, from: number) => { next: number; isWaiting: boolean }
 
 export class AuditQueue {
   readonly #due = new Map<PartitionKey, PartitionId>()
   readonly #waiting = new Map<PartitionKey, PartitionId>()
-  /** If its record changes meanwhile it is due again, so segments that shift are not missed. */
+  /**
+   * The partition whose audit is half done. If its record changes meanwhile it becomes due again, so segments whose
+   * index shifts are not missed.
+   */
   #begun: { readonly id: PartitionId; readonly from: number } | null = null
   #seen = new Map<TopicId, Topic>()
   #metadata: Metadata | null = null
@@ -30,7 +36,10 @@ export class AuditQueue {
     return this.#due.size === 0 && this.#begun === null
   }
 
-  /** `facts`: all that an audit depends on besides the partition's record. */
+  /**
+   * Queues the partitions that have changed. `facts` summarizes all inputs of an audit other than the partition's
+   * record; if it changes, all partitions are queued.
+   */
   noteChanges(metadata: Metadata, facts: string): void {
     if (facts !== this.#facts) this.#seen.clear()
     else if (metadata === this.#metadata && metadata.applied === this.#applied) return

@@ -1,9 +1,10 @@
 /**
- * Which partitions get another writer, so that nodes serve about the same bytes and then write about the same number of partitions
- * (docs/internals/decisions/0048-balance-by-rolls.md). A pure function of one moment; `balancer.ts` decides when to ask it.
+ * Plans which partitions get another writer, so that nodes serve about the same bytes per second and, secondarily, lead
+ * about the same number of partitions (docs/internals/decisions/0048-balance-by-rolls.md). This is a pure function of a
+ * snapshot, and `balancer.ts` decides when to call it.
  *
- * Every rule needs more to begin than to continue. A plan therefore ends well inside the limits that would start the next one, and
- * noise in the measurements moves nothing.
+ * Every threshold has hysteresis: starting to move needs a larger imbalance than continuing. A plan therefore ends well
+ * inside the limits that would start the next one, and measurement noise moves nothing.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
@@ -12,10 +13,10 @@ export interface WrittenPartition {
   readonly partition: PartitionId
   readonly writer: NodeId
   readonly replicas: readonly NodeId[]
-  /** A second, in and out. */
+  /** Bytes per second, produced plus fetched. */
   readonly bytes: number
   readonly isMovable: boolean
-  /** The zone that most of its records come from. */
+  /** The zone from which most of the partition's records are produced. */
   readonly zone?: string | undefined
 }
 
@@ -25,20 +26,26 @@ export interface WriterMove {
   readonly to: NodeId
 }
 
-/** A node is out of balance when it is this share off the mean and, for bytes, also this many bytes a second. */
+/**
+ * A node is out of balance if it deviates from the mean by this fraction and, for bytes, also by `offBytesMin` bytes
+ * per second.
+ */
 const offShare = 0.1
 const offBytesMin = 1_000_000
-/** The largest share of the gap between two nodes that a partition may be, to begin and to continue. All of it would only swap them. */
+/**
+ * The largest fraction of the load gap between two nodes that a moved partition may carry, for the first move and for
+ * further ones. Moving the whole gap would only swap the nodes' loads.
+ */
 const gapShares = { begin: 0.6, continue: 0.8 }
-/** Partitions that are searched for one that has a replica on its new writer already. */
+/** How many partitions are searched for one that already has a replica on its new writer. */
 const searchedMax = 64
 
 export const meanOf = (values: readonly number[]) => values.reduce((sum, one) => sum + one, 0) / (values.length || 1)
 
-/** How far a node's bytes may be off their mean. */
+/** How far a node's bytes per second may deviate from the mean. */
 export const bytesTolerance = (mean: number) => Math.max(offShare * mean, offBytesMin)
 
-/** Of writers, or of replicas. */
+/** Whether the per-node counts of writers, or of replicas, are out of balance. */
 export function isUneven(counts: readonly number[]): boolean {
   const mean = meanOf(counts)
   const [least, most] = [Math.min(...counts), Math.max(...counts)]
@@ -49,14 +56,14 @@ interface Writer {
   readonly nodeId: NodeId
   bytes: number
   count: number
-  /** The largest first; equal ones in the order in which they were given. */
+  /** Sorted by bytes, largest first. Equal partitions keep their input order. */
   readonly movable: WrittenPartition[]
   movableBytes: number
 }
 
 /**
- * `nodes` may give and take partitions. `byBytes`: the bytes have been uneven for long enough. `byCount`: the counts have changed
- * since the last plan. No partition moves twice.
+ * Plans moves among `nodes`. `byBytes` means that the byte rates have been uneven for long enough. `byCount` means that
+ * the partition counts have changed since the last plan. No partition moves twice.
  */
 export function planWriters(
   nodes: readonly NodeId[],
@@ -91,13 +98,16 @@ function writersOf(nodes: readonly NodeId[], partitions: readonly WrittenPartiti
 
 interface Pick {
   readonly by: 'bytes' | 'count'
-  /** Whether two nodes are far enough apart. */
+  /** Whether the loads of two nodes differ enough for a move. */
   readonly isApart: (from: Writer, to: Writer) => boolean
-  /** The place in `from.movable` of the partition to move; -1 if none helps. */
+  /** Returns the index in `from.movable` of the partition to move, or -1 if no move helps. */
   readonly choose: (from: Writer, to: Writer) => number
 }
 
-/** Between the two nodes that are furthest apart and have a move that helps. Whether there was one. */
+/**
+ * Plans one move between the two nodes whose loads differ most and that have a helpful move. Returns whether it found
+ * one.
+ */
 function moveOne(writers: Writer[], { by, isApart, choose }: Pick, moves: WriterMove[]): boolean {
   writers.sort((a, b) => a[by] - b[by] || a.nodeId - b.nodeId)
   const givers = writers.filter(({ movable }) => movable.length > 0).reverse()
@@ -123,7 +133,7 @@ function byBytesOf(gapMin: number, gapShare: number): Pick {
   const choose = (from: Writer, to: Writer) => {
     const gap = from.bytes - to.bytes
     const first = firstWithin(from, gap * gapShare)
-    // Beside one hot partition, it is no use to move all the quiet ones away.
+    // If one hot partition causes the gap, moving all the quiet ones away does not help.
     let helpful = from.movableBytes
     for (let at = 0; at < first; at++) helpful -= (from.movable[at] as WrittenPartition).bytes
     if (first === from.movable.length || helpful < gapMin / 2) return -1
@@ -134,7 +144,10 @@ function byBytesOf(gapMin: number, gapShare: number): Pick {
   return { by: 'bytes', isApart: (from, to) => from.bytes - to.bytes > gapMin, choose }
 }
 
-/** Never at the cost of the bytes: the partition narrows their gap too, or leaves it small, or has next to no traffic. */
+/**
+ * Evens out partition counts, but never at the expense of the byte balance. The moved partition must also narrow the
+ * byte gap, leave it small, or have almost no traffic.
+ */
 function byCountOf(tolerance: number, meanCount: number): Pick {
   const negligible = tolerance / 8 / meanCount
   const choose = (from: Writer, to: Writer) => {
@@ -149,13 +162,16 @@ function byCountOf(tolerance: number, meanCount: number): Pick {
 
 const bytesAt = ({ movable }: Writer, at: number) => movable[at]?.bytes ?? 0
 
-/** The length of the list if every partition is larger. */
+/** Returns the index of the first movable partition with at most `bytesMax`, or the list's length if all are larger. */
 function firstWithin({ movable }: Writer, bytesMax: number): number {
   const at = movable.findIndex(({ bytes }) => bytes <= bytesMax)
   return at < 0 ? movable.length : at
 }
 
-/** Of partitions about as large as the one at `first`, one whose newest records the new writer can serve from its own disk. */
+/**
+ * Among the partitions about as large as the one at `first`, prefers one with a replica on the new writer, which can
+ * then serve the newest records from its own disk.
+ */
 function withReplica(from: Writer, to: Writer, first: number): number {
   const end = Math.min(first + searchedMax, from.movable.length)
   for (let at = first; at < end && bytesAt(from, at) >= 0.8 * bytesAt(from, first); at++) {

@@ -1,10 +1,11 @@
 /**
- * Moves open segments by rolls: off draining nodes, and so that the load is even. Sealed segments stay where they are. Pure, and a part
- * of the controller's round; a new controller begins with nothing.
+ * Moves open segments by rolling them: off draining nodes, and to even out the load. Sealed segments stay where they
+ * are. The balancer is pure and runs in the controller's round. A new controller starts with empty balancer state.
  *
  *     wait ──► plan writers (`balance-plan.ts`) ──► roll them ──► even out the open replicas ──► wait
  *
- * A plan is made only when no roll is under way, and when the reports have had time to show the rolls before it.
+ * A plan is made only when no roll is in progress, and when the load reports have had time to reflect the previous
+ * rolls.
  */
 import type { NodeId } from '../../base/ids.ts'
 import {
@@ -24,24 +25,32 @@ import { placeNext } from './placement.ts'
 import type { ControllerSettings, Round } from './round.ts'
 import { planZones } from './zone-moves.ts'
 
-/** The metadata remembers 1,024 outcomes, and other commands need their share. */
+/**
+ * The limit on concurrent moves. The metadata remembers only 1,024 command outcomes, and other commands need their
+ * share.
+ */
 export const movesMax = 256
-/** Of the queue, in one round. */
+/** How many queued moves are examined in one round. */
 const examinedMax = 1024
-/** A roll that has not happened by then is given up. */
+/** A roll that has not happened within this time is abandoned. */
 const moveMsMax = 5000
-/** A partition moves once in this time at most, unless nodes come or go. */
+/** A partition moves at most once in this time, unless nodes join or leave. */
 export const coolDownMs = 300_000
-/** A node's bytes must be off the mean for so long, in the same direction: a burst is no reason to move. */
+/**
+ * A node's byte rate must deviate from the mean in the same direction for this long, so that a burst causes no moves.
+ */
 const steadyMs = 20_000
-/** Nodes that are started together get their shares in one plan. */
+/** The delay before planning for a new node, so that nodes started together get their shares in one plan. */
 const newNodeMs = 500
-/** A report counts for so long, and a missing one is waited for so long. Nodes of the previous release send none. */
+/**
+ * How long a load report stays valid, and how long a missing one is waited for. Nodes of the previous release send
+ * none.
+ */
 const reportLifeMs = 3 * reportMs
 
 interface Move {
   readonly partition: PartitionId
-  /** The open segment that it ends. */
+  /** The open segment that the move seals. */
   readonly segment: Segment
   readonly next: Placement
   readonly sinceMs: number
@@ -58,20 +67,23 @@ interface Queued {
 export interface Balancer {
   readonly reports: Map<NodeId, LoadReport & { readonly atMs: number }>
   readonly underWay: Map<PartitionKey, Move>
-  /** The next one last. */
+  /** The planned moves in reverse order: the next one is last. */
   queue: Queued[]
-  /** When the writer, and when the replicas, of a partition were last moved. */
+  /** For each partition, when its writer and when its replicas were last moved. */
   readonly moved: Record<'writer' | 'replicas', Map<PartitionKey, number>>
-  /** The nodes that take part, and when that last changed. */
+  /** The nodes that take part in balancing, and when that set last changed. */
   nodes: readonly NodeId[]
   changedMs: number
-  /** What is still to be done for that change, or for the last plan. */
+  /** The balancing step that is still due after that change or after the last plan. */
   due: 'writers' | 'replicas' | null
-  /** No plan is made before this. */
+  /** No plan is made before this time. */
   planMs: number
-  /** Since when a node's bytes have been above (1) or below (-1) the mean. */
+  /** Since when a node's byte rate has been above (1) or below (-1) the mean. */
   readonly off: Map<NodeId, { readonly sign: number; readonly sinceMs: number }>
-  /** The counts for which the last plan was made, and the facts by which nothing could leave a draining node. */
+  /**
+   * Fingerprints that avoid repeated work: the counts at the last plan, and the `facts` under which nothing more could
+   * be moved off draining nodes.
+   */
   readonly settled: { counts: string; drains: string }
 }
 
@@ -90,17 +102,17 @@ export function createBalancer(): Balancer {
   }
 }
 
-/** What the rest of the controller knows. */
+/** The balancer's inputs from the rest of the controller. */
 export interface BalanceView {
-  /** Changes with the metadata, and with who is up. */
+  /** A fingerprint that changes whenever the metadata or the set of live nodes changes. */
   readonly facts: string
-  /** The nodes that are worth a move. */
+  /** The nodes that are healthy enough to be the target of a move. */
   readonly welcome: readonly NodeId[]
-  /** Writers are changing for other reasons, so counts and reports mislead. */
+  /** Whether writers are changing for other reasons, which makes counts and load reports misleading. */
   readonly isDisturbed: boolean
-  /** Its writers change with each segment. */
+  /** Whether the topic's writer rotates with each segment. */
   readonly takesTurns: (topic: Topic) => boolean
-  /** The controller is recovering it, or changing its replicas. */
+  /** Whether the controller is recovering the partition or changing its replicas. */
   readonly isBusy: (record: Partition) => boolean
 }
 
@@ -126,7 +138,7 @@ export function balance(balancer: Balancer, settings: Settings, round: Round, vi
   }
 }
 
-/** Takes a node's report, and returns what that node is told. */
+/** Stores a node's load report, and returns the balancer's status as the response. */
 export function takeReport(balancer: Balancer, nodeId: NodeId, report: LoadReport, nowMs: number): BalanceStatus {
   const { reports, underWay, queue, nodes, due } = balancer
   reports.set(nodeId, { ...report, atMs: nowMs })
@@ -143,7 +155,10 @@ export function takeReport(balancer: Balancer, nodeId: NodeId, report: LoadRepor
 
 // ── rolls
 
-/** Forgets the moves that are over, repeats orders that may have been lost, and counts the rest as done in the round's loads. */
+/**
+ * Forgets finished moves, resends orders that may have been lost, and counts the moves in progress as done in the
+ * round's loads.
+ */
 function followMoves({ underWay, settled }: Balancer, { repeatMs }: Settings, round: Round): void {
   for (const [key, move] of underWay) {
     const { partition, segment, next } = move
@@ -180,7 +195,7 @@ function countMove({ loads }: Round, { segment, next }: Move): void {
   for (const { nodeId } of next.replicas) addLoad(loads, nodeId, 0, 1)
 }
 
-/** Without `preferred`, the node that writes least takes over. */
+/** Places the next segment. Without `preferred`, the node that writes the fewest partitions takes over. */
 function place(round: Round, partition: PartitionId, preferred?: NodeId): Placement | null {
   const wish = { ...round, isLive: round.isStaying, partition, avoid: [], reason: 'rotation' } as const
   return placeNext(preferred === undefined ? wish : { ...wish, preferred })
@@ -203,7 +218,10 @@ function* openSegments({ metadata }: Round) {
 
 // ── draining nodes
 
-/** Of all partitions, also assigned ones, and without a pause. A replica stays as long as no other node can take its place. */
+/**
+ * Rolls open segments off draining nodes. This covers all partitions, including assigned ones, and ignores the
+ * balancer's pauses. A replica stays as long as no other node can take its place.
+ */
 function drain(balancer: Balancer, round: Round, { facts }: BalanceView): void {
   const { metadata, isLive } = round
   const { underWay, settled } = balancer
@@ -226,7 +244,9 @@ function drain(balancer: Balancer, round: Round, { facts }: BalanceView): void {
 
 // ── when to plan
 
-/** A node that has been here before may be failing again and again, and waits longer than a new one. */
+/**
+ * Schedules a plan when the set of nodes changes. A returning node may be flapping, so it waits longer than a new one.
+ */
 function noteNodes(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, { welcome }: BalanceView): void {
   const { nodes, moved } = balancer
   if (welcome.length === nodes.length && welcome.every((nodeId, at) => nodes[at] === nodeId)) return
@@ -293,7 +313,10 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
   balancer.due = byCount || balancer.queue.length > 0 ? 'replicas' : null
 }
 
-/** A partition that is not among the busiest of its node counts as an equal part of the rest. */
+/**
+ * Lists the partitions with their loads. A partition that is not among its node's busiest gets an equal share of the
+ * node's remaining bytes.
+ */
 function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, isMeasured: boolean) {
   const known = new Map<PartitionKey, BusyPartition>()
   const rest = new Map<NodeId, number>()
@@ -319,7 +342,7 @@ function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, 
   return found.sort((a, b) => a.position - b.position)
 }
 
-/** In this order a node gets its share of every topic, and not all of one. */
+/** A sort key that interleaves the topics, so that a node gets a share of every topic rather than all of one. */
 const positionOf = ({ index }: PartitionId, topic: Topic) => (index + 0.5) / topic.partitions.length
 
 const isFree = (record: Partition, { isBusy }: BalanceView) => record.assignment.length === 0 && !isBusy(record)
@@ -347,7 +370,10 @@ function startQueued(balancer: Balancer, round: Round, view: BalanceView, { part
   start(balancer, round, partition, segment, next)
 }
 
-/** Whether the nodes that get a replica then still have fewer than those that lose one had. */
+/**
+ * Whether the move improves the balance: the nodes that gain a replica end up with fewer than the nodes that lose one
+ * had.
+ */
 function evensReplicas({ loads }: Round, segment: Segment, next: Placement): boolean {
   const only = (own: Pick<Placement, 'replicas'>, other: Pick<Placement, 'replicas'>) =>
     own.replicas

@@ -1,19 +1,20 @@
 /**
- * What the Raft leader orders so that every partition is writable and every segment has its copies. Pure: it looks at the
- * metadata and at who lives, and says what should be done; what it remembers is only what it has ordered lately, so as not to
- * order it again at once. A new leader begins with nothing and comes to the same.
+ * The controller, which runs on the Raft leader. It issues orders so that every partition is writable and every segment
+ * has its replicas. It is pure: it reads the metadata and the nodes' liveness, and returns orders. It remembers only
+ * its recent orders, so as not to repeat them at once. A new leader starts with empty state and reaches the same
+ * decisions.
  *
- * Nothing depends on these orders for safety: whoever carries one out proposes conditional commands. They may be lost,
- * repeated, late, or given by two leaders at a time.
+ * Safety does not depend on these orders, because the node that carries one out proposes conditional commands. Orders
+ * may be lost, repeated, late, or given by two leaders at once.
  *
- *     recovery    an unsealed segment whose writer is gone or has started again, or has too few disks left to commit on, or
- *                 whose recovery goes nowhere; or one of a life before this one
- *     growing     an open segment with fewer copies than wanted, when there are nodes for more; or with more than wanted; or on
- *                 other nodes than the partition is assigned to
- *     rotation    writers of assigned partitions to the node that comes first
- *     balance     (balancer.ts) open segments off draining nodes, and so that the load is even
- *     repair      (repair.ts) sealed segments: missing copies, surplus copies, deleted copies of lost disks
- *     follow-up   nodes up and down, first segments that had no nodes, deleted topics
+ *     recovery    an unsealed segment whose writer is down or has restarted, that has too few disks left to commit,
+ *                 whose recovery is stuck, or that belongs to an earlier cluster generation
+ *     growing     an open segment with too few replicas while more nodes are available, with too many replicas,
+ *                 or on other nodes than the partition is assigned to
+ *     rotation    moves the writers of assigned partitions back to the preferred (first) node
+ *     balance     (balancer.ts) moves open segments off draining nodes, and evens out the load
+ *     repair      (repair.ts) sealed segments: missing and surplus replicas, deleted replicas on lost disks
+ *     follow-up   marks nodes up and down, opens first segments that had no nodes, purges deleted topics
  */
 import type { NodeId, SegmentId, TopicId } from '../../base/ids.ts'
 import {
@@ -59,9 +60,9 @@ export const defaultControllerSettings: ControllerSettings = {
   leadsBack: true,
 }
 
-/** A topic of which `rotate` is said here has writers that take turns. */
+/** If a topic sets this config to `rotate`, its writer changes with each segment. */
 export const segmentWriterConfig = 'tidelog.segment.writer'
-/** Partitions that are given back to their preferred writers in one round. */
+/** How many partitions are moved back to their preferred writers in one round. */
 const ledBackMax = 100
 
 interface Recovery {
@@ -76,12 +77,15 @@ interface Recovery {
 export interface Controller {
   readonly settings: ControllerSettings
   readonly recoveries: Map<PartitionKey, Recovery>
-  /** When something was last asked for, by what it is. */
+  /** When each order or proposal was last issued, keyed by a description of it. */
   readonly asked: Map<string, number>
   rotatedMs: number
   readonly repairs: Repairs
   readonly balancer: Balancer
-  /** The facts by which no partition needed anything, and none had to be given back. */
+  /**
+   * Fingerprints of the cluster state at which no partition needed attention (`all`) and no writer had to move back
+   * (`writers`). Those scans are skipped while the state is unchanged.
+   */
   readonly settled: { all: string; writers: string }
 }
 
@@ -97,17 +101,17 @@ export function createController(settings: ControllerSettings): Controller {
   }
 }
 
-/** What the leader knows when a round begins. */
+/** The Raft leader's inputs at the start of a round. */
 export interface ControlInput extends Spaces {
   readonly metadata: Metadata
   readonly grantor: Grantor
-  /** The monotonic clock: it paces. */
+  /** The monotonic clock, used for pauses and timeouts. */
   readonly nowMs: number
-  /** The time of day: for what is recorded. */
+  /** The wall clock, used for timestamps in commands. */
   readonly wallMs: number
-  /** A node that said that it is about to stop, and hands over what it has. */
+  /** Whether the node has announced a graceful shutdown and is handing over its partitions. */
   readonly isLeaving?: (nodeId: NodeId) => boolean
-  /** As the nodes say. */
+  /** The free disk space that each node reports. */
   readonly roomOf?: (nodeId: NodeId) => Room
   readonly lacksStore?: (nodeId: NodeId) => boolean
 }
@@ -115,19 +119,22 @@ export interface ControlInput extends Spaces {
 const nobody = () => false
 const everywhere = () => 'lasting' as const
 
-/** It is worth a change that it takes part: a node without room, or without the object store, would soon be lost again. */
+/**
+ * Whether it is worth rolling a segment to include this node. A node that is short of disk space or cannot reach the
+ * object store would soon drop out again.
+ */
 const isWelcome = ({ metadata, isStaying, roomOf, lacksStore = nobody }: Round, nodeId: NodeId) =>
   isStaying(nodeId) &&
   !lacksStore(nodeId) &&
   roomOf(nodeId) === 'lasting' &&
   metadata.nodes.get(nodeId)?.state === 'active'
 
-/** Where a next segment goes, of nodes that stay. */
+/** Places the next segment, using only nodes that are live and not shutting down. */
 function place(round: Round, wish: Pick<PlacementWish, 'partition' | 'reason' | 'preferred'>): Placement | null {
   return placeNext({ ...round, isLive: round.isStaying, avoid: [], ...wish })
 }
 
-/** One round: to be called every so often while this node leads, with the grantor of its leases. */
+/** Runs one round. Call it periodically while this node is the Raft leader, with the grantor of its leases. */
 export function control(controller: Controller, input: ControlInput): Order[] {
   const { metadata, grantor, nowMs, wallMs, isLeaving = nobody, roomOf = everywhere, lacksStore = nobody } = input
   for (const [nodeId, { incarnation }] of metadata.nodes) watch(grantor, nodeId, incarnation, nowMs)
@@ -155,7 +162,10 @@ export function control(controller: Controller, input: ControlInput): Order[] {
   return round.orders
 }
 
-/** Whether nothing can be done, which stays so until the metadata changes, or who lives. */
+/**
+ * Checks all partitions. Returns true if nothing can be done, which stays so until the metadata or the nodes' liveness
+ * changes.
+ */
 function lookAtAll(controller: Controller, round: Round): boolean {
   let isCalm = true
   for (const topic of round.metadata.topics.values()) {
@@ -172,11 +182,15 @@ function lookAtAll(controller: Controller, round: Round): boolean {
   return isCalm
 }
 
-/** What the metadata says of a node follows its lease; the grantor's own proposal may have been lost. */
+/**
+ * Proposes `setNodeUp` where the metadata disagrees with a node's lease, because the grantor's own proposal may have
+ * been lost.
+ */
 function tellLeases(controller: Controller, round: Round, grantor: Grantor): void {
   for (const [nodeId, { incarnation, isUp }] of round.metadata.nodes) {
     const lease = grantor.nodes.get(nodeId)
-    // A session that a new leader granted to everybody is no sign of life.
+    // The initial session that a new Raft leader grants to all nodes does not prove that a node is alive. Only a
+    // renewal does.
     const isOver = lease?.isExpired ?? false
     const isRenewed = lease?.incarnation === incarnation && !isOver
     if (isUp ? !isOver : !isRenewed) continue
@@ -196,7 +210,10 @@ function purge(controller: Controller, round: Round, topicId: TopicId): void {
 
 // ── one partition
 
-/** Whether something was ordered, or will be in time: false where the nodes that there are cannot make it any better. */
+/**
+ * Handles one partition. Returns true if an order was issued or will be after a pause, and false if the available nodes
+ * allow no improvement.
+ */
 function look(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
   const segment = unsealed(record)
   if (segment === null) return openFirst(controller, round, id, record)
@@ -205,7 +222,10 @@ function look(controller: Controller, round: Round, id: PartitionId, record: Par
   return grow(controller, round, id, record, segment)
 }
 
-/** A stored segment is not recovered: its journal is closed, and the nodes take that over by themselves. */
+/**
+ * A diskless segment is not recovered. Instead its journal is closed, and the nodes take that journal over without an
+ * order.
+ */
 function lookAtStored(
   controller: Controller,
   round: Round,
@@ -232,23 +252,26 @@ function lookAtStored(
   return true
 }
 
-/** Whether another node might be a better writer of a stored segment. */
+/** Whether another node might be a better writer for a diskless segment. */
 function mustMove({ metadata, roomOf }: Round, { assignment }: Partition, { writer }: Segment): boolean {
   const isUnassigned = assignment.length > 0 && !assignment.includes(writer)
   return isUnassigned || roomOf(writer) === 'none' || !mayWrite(metadata.nodes.get(writer))
 }
 
-/** Most partitions need nothing; this is all that a round does with them. */
+/** A cheap filter. Most partitions need nothing, and a round runs only this check on them. */
 function needsAttention(round: Round, record: Partition): boolean {
   const segment = unsealed(record)
   if (segment !== null && isStored(segment))
     return needsRecovery(round, record, segment) || mustMove(round, record, segment)
-  // Its writer goes on in a stored segment by itself.
+  // The topic has become diskless. Its writer rolls to a diskless segment without an order.
   if (segment !== null && record.config.flush === 'store') return needsRecovery(round, record, segment)
   return segment === null || !isAsWanted(round, segment, record) || needsRecovery(round, record, segment)
 }
 
-/** As many copies as are wanted now, the acknowledgements that follow from it, no stand-in for a node that is there, and a writer with room. */
+/**
+ * Whether the open segment needs no roll: it has the configured number of replicas and the matching acknowledgement
+ * quorum, every available assigned node is a replica, and its writer need not move for lack of disk space.
+ */
 function isAsWanted(round: Round, segment: Segment, { config, assignment }: Partition): boolean {
   const { replicas, ackQuorum } = segment
   if (mayGetRoom(round, segment, config)) return false
@@ -256,15 +279,19 @@ function isAsWanted(round: Round, segment: Segment, { config, assignment }: Part
   return assignment.every(nodeId => hasCopy(segment, nodeId) || !isWelcome(round, nodeId))
 }
 
-/** Producers are refused by a writer whose disk is full, whatever the other copies could take. */
+/**
+ * Whether the partition should move because its writer's disk is full and enough other nodes have space. Such a writer
+ * refuses producers regardless of the space on the other replicas.
+ */
 const mayGetRoom = ({ roomOf, withRoom }: Round, { writer }: Segment, { minInsync }: Partition['config']) =>
   roomOf(writer) === 'none' && withRoom >= Math.max(1, minInsync)
 
 const hasCopy = ({ replicas }: Segment, id: NodeId) => replicas.some(({ nodeId }) => nodeId === id)
 
 /**
- * An open segment is its writer's as long as that lives, as the boot that opened it, and as there are disks enough to commit
- * on: without them the writer can neither go on nor seal, while a recovery may copy to others.
+ * An open segment stays with its writer while that node is live, is the incarnation that opened the segment, and has
+ * enough replica disks left to commit. Without those disks the writer can neither append nor seal, whereas a recovery
+ * can copy the segment to other nodes.
  */
 function needsRecovery({ metadata, isLive }: Round, record: Partition, segment: Segment): boolean {
   if (segment.state === 'sealing' || !isLive(segment.writer)) return true
@@ -293,8 +320,9 @@ function openFirst(controller: Controller, round: Round, id: PartitionId, { vers
 }
 
 /**
- * The recoverer is the next writer: it has all of the segment when it is done. One that lives is left to it for a time; the
- * order is repeated meanwhile, as it may have been lost and as its view of the nodes grows old.
+ * Orders a recovery. The recoverer becomes the next writer, because it ends up with the whole segment. A live recoverer
+ * keeps the job for `recoveryMs`. The order is resent meanwhile, because it may have been lost and its list of nodes
+ * becomes stale.
  */
 function recover(controller: Controller, round: Round, id: PartitionId, record: Partition, segment: Segment): boolean {
   const key = partitionKey(id)
@@ -328,7 +356,10 @@ function isSameBoot({ metadata, isLive }: Round, { recoverer, incarnation }: Rec
   return isLive(recoverer) && metadata.nodes.get(recoverer)?.incarnation === incarnation
 }
 
-/** Among the copies whose nodes live, another than the one that got nowhere, then the one that writes least. */
+/**
+ * Chooses among the live replicas. Avoids `tried`, the recoverer that made no progress, and prefers the node that
+ * writes the fewest partitions.
+ */
 function chooseRecoverer(
   round: Round,
   { config }: Partition,
@@ -338,7 +369,7 @@ function chooseRecoverer(
   const { metadata, isLive, loads } = round
   const isThere = ({ nodeId, diskId }: Replica) => isLive(nodeId) && metadata.nodes.get(nodeId)?.diskId === diskId
   let able = segment.replicas.filter(isThere).map(replica => replica.nodeId)
-  // With fewer answers than that nobody can tell where the segment ends: it waits for its nodes.
+  // Without a fence quorum the segment's end cannot be determined, so the recovery waits for its replicas to return.
   if (able.length < fenceQuorumOf(segment)) {
     if (!config.uncleanSeal || segment.replicas.length !== 1) return null
     able = [...metadata.nodes.keys()].filter(isLive)
@@ -350,7 +381,7 @@ function chooseRecoverer(
   return others.reduce((best, nodeId) => (writersOf(nodeId) < writersOf(best) ? nodeId : best), first)
 }
 
-/** Nodes that may take the place of copies that are lost: those of the next segment first, then whoever has least to do. */
+/** Spare nodes that may replace lost replicas: first the next segment's replicas, then the least loaded nodes. */
 function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Placement): Replica[] {
   const isCopy = (nodeId: NodeId, diskId: string) =>
     segment.replicas.some(replica => replica.nodeId === nodeId && replica.diskId === diskId)
@@ -368,7 +399,10 @@ function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Pl
   )
 }
 
-/** Nodes came back, copies are wanted in another number or elsewhere, or the writer has no room: it is told to go on with those. */
+/**
+ * Orders the writer to roll to a new replica set because nodes came back, the replication factor or the assignment
+ * changed, or the writer's disk is full.
+ */
 function grow(controller: Controller, round: Round, id: PartitionId, record: Partition, segment: Segment): boolean {
   const { config, assignment } = record
   const isShort = segment.replicas.length < config.replicas
@@ -376,7 +410,7 @@ function grow(controller: Controller, round: Round, id: PartitionId, record: Par
   const reason = isElsewhere ? 'reassignment' : isShort ? 'replica joined' : 'replicas wanted'
   const next = place(round, { partition: id, reason })
   if (next === null) return false
-  // A new copy on a full disk would be lost at once.
+  // Do not count new replicas on full disks, because they would drop out at once.
   const copies = next.replicas.filter(
     ({ nodeId }) => hasCopy(segment, nodeId) || round.roomOf(nodeId) !== 'none',
   ).length
@@ -406,7 +440,10 @@ function rotate(controller: Controller, round: Round, facts: string): void {
   })
 }
 
-/** Many at a time: after a restart all that a node is to write is written by others. Whether there were any. */
+/**
+ * Moves partitions back to their preferred writers, many at a time, because a restarted node has lost all of its
+ * leaderships. Returns whether there were any to move.
+ */
 function leadBack(controller: Controller, round: Round): boolean {
   let left = ledBackMax
   for (const topic of round.metadata.topics.values()) {
@@ -428,7 +465,7 @@ function leadBack(controller: Controller, round: Round): boolean {
   return left < ledBackMax
 }
 
-/** Its writers change with each segment: nobody moves them besides. */
+/** Whether the topic's writer rotates with each segment. The controller does not move such writers otherwise. */
 function takesTurns({ settings }: Controller, { configs }: Topic): boolean {
   return (configs.get(segmentWriterConfig) ?? settings.segmentWriter) === 'rotate'
 }
@@ -440,9 +477,9 @@ function handOver(controller: Controller, round: Round, partition: PartitionId, 
   round.orders.push({ do: 'order', to: from, event: { type: 'placement', partition, reason: 'rotation', next } })
 }
 
-// ── memory
+// ── rate limiting of orders
 
-/** Whether something was not asked for lately; it counts as asked for now. */
+/** Returns true, and records the time, unless the order `key` was issued within the last `pauseMs`. */
 function mayAsk({ asked }: Controller, { nowMs }: Round, key: string, pauseMs: number): boolean {
   const lastMs = asked.get(key)
   if (lastMs !== undefined && nowMs - lastMs < pauseMs) return false
@@ -450,7 +487,7 @@ function mayAsk({ asked }: Controller, { nowMs }: Round, key: string, pauseMs: n
   return true
 }
 
-/** Longer than any pause above. */
+/** How long `asked` keeps an entry. Longer than any pause above. */
 const memoryMs = 60_000
 
 function forget({ asked }: Controller, nowMs: number): void {

@@ -1,4 +1,7 @@
-/** The copies of sealed segments that the auditor (`repair.ts`) has ordered: which node makes one, how many run at a time, and for how long. */
+/**
+ * Tracks the copying of sealed segments that the auditor (`repair.ts`) has ordered: chooses the target node, limits
+ * concurrency, and times copies out.
+ */
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { replicaThrottle } from '../broker-configs.ts'
@@ -9,23 +12,28 @@ import { addLoad, loadOf } from '../node-load.ts'
 import { DiskRelief } from './disk-relief.ts'
 import type { ControllerSettings, Round } from './round.ts'
 
-/** A large segment takes its time, more so when there are many: another node that begins anew would not be quicker. */
+/**
+ * The slowest rate that a copy may have before it times out. Large segments take long, especially many at once, and
+ * starting over on another node would not be faster.
+ */
 const slowestBytesPerMs = 4096
-/** Moves wait for so long after a missing replica has had to wait for other copies. */
+/** After the repair of a missing replica had to wait for a slot, copies for other reasons pause for this long. */
 const yieldMs = 2000
 
-/** Why a segment is copied, the most urgent first. With all but `missing` it has enough replicas. */
+/**
+ * The reasons for copying a segment, most urgent first. For all but `missing`, the segment already has enough replicas.
+ */
 export const reasons = ['missing', 'assigned', 'drain', 'disk', 'rack'] as const
 
 export interface Need {
   readonly id: PartitionId
   readonly segment: Segment
   readonly reason: (typeof reasons)[number]
-  /** Nodes that have all of it. */
+  /** The nodes that have a complete replica. */
   readonly sources: readonly NodeId[]
-  /** Nodes that are to have it and live; with none, any other will do. */
+  /** The live nodes that should get a replica. If empty, any other node will do. */
   readonly targets: readonly NodeId[]
-  /** The node whose disk fills. */
+  /** The node whose disk is filling up, for the reason `disk`. */
   readonly from?: NodeId
 }
 
@@ -37,7 +45,10 @@ export interface Copying {
   readonly base: Offset
   readonly reason: Need['reason']
   sources: readonly NodeId[]
-  /** When it began, moved forward by the time up to `excusedMs` that it may have waited for a throttle. */
+  /**
+   * When the copy started. It is moved forward by the time that the copy may have waited for a throttle, which is
+   * accounted up to `excusedMs`.
+   */
   sinceMs: number
   excusedMs: number
   orderedMs: number
@@ -45,19 +56,22 @@ export interface Copying {
 
 type Route = Pick<Copying, 'partition' | 'target' | 'sources'>
 
-/** Copies in progress that share the controller's bounds. */
+/** A set of copies in progress that share the controller's concurrency limits. */
 interface Lane {
   count: number
   readonly byTarget: Map<NodeId, { readonly count: number; readonly bytes: number }>
 }
 
 export interface CopyOrders {
-  /** Counted anew in each round. Throttled copies may take days, and must not hold up the repair of other topics. */
+  /**
+   * Recounted in each round. Throttled copies have their own lane, because they may take days and must not hold up the
+   * repair of other topics.
+   */
   lanes: { readonly free: Lane; readonly throttled: Lane }
-  /** One copy of a segment at a time. */
+  /** The copies in progress, at most one per segment. */
   readonly underWay: Map<SegmentId, Copying>
   readonly relief: DiskRelief
-  /** When a missing replica last had to wait for other copies. */
+  /** When the repair of a missing replica last had to wait for other copies. */
   crowdedOutMs: number
 }
 
@@ -70,12 +84,15 @@ const emptyLanes = (): CopyOrders['lanes'] => ({
   throttled: { count: 0, byTarget: new Map() },
 })
 
-/** A copy that takes too long, or whose target is gone, is given to another node. Waiting for a throttle is not taking too long. */
+/**
+ * Drops copies that have timed out or whose target is down or has restarted, so that they are ordered again. Time spent
+ * waiting for a throttle does not count.
+ */
 export function dropHopeless({ underWay }: CopyOrders, settings: ControllerSettings, round: Round): void {
   const { metadata, isLive, nowMs } = round
   for (const [segment, copying] of underWay) {
     const { target, incarnation, bytes } = copying
-    // At worst it shares the rate with all other copies.
+    // In the worst case this copy shares the throttled rate with all other copies.
     const bytesPerMs = throttleOf(round, copying) / 1000 / underWay.size
     copying.sinceMs += (nowMs - copying.excusedMs) * Math.max(0, 1 - bytesPerMs / slowestBytesPerMs)
     copying.excusedMs = nowMs
@@ -84,7 +101,7 @@ export function dropHopeless({ underWay }: CopyOrders, settings: ControllerSetti
   }
 }
 
-/** The lowest rate that may hold for a copy, in bytes per second; infinite where no throttle applies. */
+/** The lowest throttle that may apply to a copy, in bytes per second. Infinite if none applies. */
 function throttleOf({ metadata }: Round, { partition, target, sources }: Route): number {
   let rate = replicaThrottle(metadata, 'follower', target, partition)
   for (const source of sources) rate = Math.min(rate, replicaThrottle(metadata, 'leader', source, partition))
@@ -113,13 +130,14 @@ export function sendOrder(round: Round, segment: SegmentId, copying: Copying): v
   round.orders.push({ do: 'order', to: target, event: { type: 'repair', partition, segment, sources } })
 }
 
-/** Orders the copy if a node has time for it. `able`: as `ableFor` found them. */
+/** Orders the copy if one of the nodes in `able` (from `ableFor`) has a free slot. */
 export function copy(orders: CopyOrders, settings: ControllerSettings, round: Round, need: Need, able: NodeId[]): void {
   const { id, segment, sources, reason, from } = need
   const { nowMs, metadata } = round
   if (from !== undefined && !orders.relief.sheds(from)) return
   if (reason !== 'missing' && nowMs - orders.crowdedOutMs < yieldMs) return
-  // A copy is checked against the record: a node that has one first reports its checksum.
+  // A new replica is verified against the checksum in the metadata. If that is missing, first order a node with a
+  // replica to report it.
   const target = hasChecksum(segment) ? chooseTarget(orders, settings, round, need, able) : sources[0]
   if (target === undefined || (!hasChecksum(segment) && !mayUse(round, namedCopies))) return
   if (from !== undefined && hasChecksum(segment)) orders.relief.move(from, target, segment.bytes, nowMs)
@@ -132,7 +150,10 @@ export function copy(orders: CopyOrders, settings: ControllerSettings, round: Ro
   sendOrder(round, segment.id, copying)
 }
 
-/** Commands of a level come when all nodes have agreed on it, which is asked for when the first is needed. */
+/**
+ * Whether commands of this feature level may be proposed. If not, proposes to raise the level, provided that all nodes
+ * support it.
+ */
 function mayUse({ metadata, orders }: Round, level: number): boolean {
   if (metadata.featureLevel >= level) return true
   const isKnown = [...metadata.nodes.values()].every(({ featureLevel }) => featureLevel >= level)
@@ -148,7 +169,7 @@ export function receiversOf({ metadata, isLive, roomOf }: Round): NodeId[] {
     .map(([nodeId]) => nodeId)
 }
 
-/** Of the receivers, those that would meet the need, however busy they are. */
+/** The receivers that would satisfy the need, regardless of how busy they are. */
 export function ableFor({ relief }: CopyOrders, round: Round, receivers: readonly NodeId[], need: Need): NodeId[] {
   const { id: partition, segment, sources, targets, reason, from } = need
   const { nodes } = round.metadata
@@ -170,7 +191,10 @@ export function ableFor({ relief }: CopyOrders, round: Round, receivers: readonl
   return behind.length > 0 ? behind : others
 }
 
-/** A replica that lacks its end first; then as many racks as there are, free space, other machines, and the node with the least to do. */
+/**
+ * Chooses a target with a free slot. In order of priority, prefers a node with an incomplete replica, a new rack, free
+ * disk space, another machine, and the fewest replicas.
+ */
 function chooseTarget(
   orders: CopyOrders,
   { repairsMax, repairsPerNodeMax, repairBytesPerNodeMax }: ControllerSettings,
@@ -199,7 +223,7 @@ function chooseTarget(
   const machine = (node: Node) => machineOf(node, metadata.nodes.values())
   const machines = new Set(staying.map(machine))
   const addsRack = (nodeId: NodeId) => !racks.has(nodeOf(nodeId).rack)
-  // A drain has time, and the replica would be moved to that rack afterwards.
+  // Wait for a node in a new rack. A drain is not urgent, and the replica would otherwise be moved to that rack later.
   if (reason === 'drain' && able.some(addsRack) && !idle.some(addsRack)) return undefined
   const isCopy = (nodeId: NodeId) => isReplica(segment, { nodeId, diskId: nodeOf(nodeId).diskId })
   const [target] = idle.sort(
@@ -211,7 +235,7 @@ function chooseTarget(
       loadOf(loads, a).copies - loadOf(loads, b).copies ||
       a - b,
   )
-  // Counted as a copy for the rest of the round, so that not all go to the same node.
+  // Count the new replica for the rest of the round, so that not all copies go to the same node.
   addLoad(loads, target as NodeId, 0, 1)
   return target
 }

@@ -1,7 +1,8 @@
 /**
- * How many bytes of sealed segments leave a disk that fills, and where they may go. A disk above 85 % is brought down to 80 %, and no
- * other is brought above 75 % for it, so a segment that has moved has no reason to move again. Reports of free space lag behind the
- * moves; bytes are therefore counted against a plan, and the next plan waits until the disks show the result.
+ * Decides how many bytes of sealed segments move off a disk that is filling up, and where they may go. A disk above 85
+ * % is brought down to 80 %, and no target is filled above 75 %, so a moved segment has no reason to move again.
+ * Reports of free space lag behind the moves. Moved bytes are therefore counted against a plan, and the next plan waits
+ * until the reports show the result.
  */
 import type { NodeId } from '../../base/ids.ts'
 
@@ -11,17 +12,17 @@ export interface Space {
 }
 
 export interface Spaces {
-  /** As the nodes say; null for one that has not. */
+  /** The disk space that a node reports. Null if it has not reported. */
   readonly spaceOf?: ((nodeId: NodeId) => Space | null) | undefined
 }
 
 const shares = { begins: 0.85, ends: 0.8, receives: 0.75 }
-/** Replicas that were given up are deleted after a minute. */
+/** The wait after the last move before the next plan. Removed replicas are deleted from disk only after a minute. */
 const settlesMs = 120_000
 const planMs = 1000
 
 export class DiskRelief {
-  /** Changes when other moves may be possible than before. */
+  /** A fingerprint that changes when different moves may have become possible. */
   facts = ''
   #shares = new Map<NodeId, number>()
   readonly #excess = new Map<NodeId, number>()
@@ -29,7 +30,7 @@ export class DiskRelief {
   #lookedMs = Number.NEGATIVE_INFINITY
   #movedMs = Number.NEGATIVE_INFINITY
 
-  /** `spaceOf` is null for a node that has not reported, or stores nothing. */
+  /** `spaceOf` returns null for a node that has not reported or stores no replicas. */
   update(nodeIds: Iterable<NodeId>, spaceOf: (nodeId: NodeId) => Space | null, nowMs: number): void {
     if (nowMs - this.#lookedMs < planMs) return
     this.#lookedMs = nowMs
@@ -49,12 +50,15 @@ export class DiskRelief {
     this.facts = `${[...this.#excess.keys()]} ${Array.from(this.#shares, ([id, share]) => `${id}:${step(share)}`)}`
   }
 
-  /** More bytes are to leave this node. */
+  /** Whether more bytes should move off this node. */
   sheds(nodeId: NodeId): boolean {
     return this.#excess.has(nodeId)
   }
 
-  /** Its replica goes first where there is one too many, and it gets a missing one last. */
+  /**
+   * Whether the disk is too full to receive moves. Such a node is the first to lose a surplus replica and the last to
+   * get a missing one.
+   */
   isCrowded(nodeId: NodeId): boolean {
     return (this.#shares.get(nodeId) ?? 0) > shares.receives
   }

@@ -1,20 +1,21 @@
 /**
- * Who is alive: leases between each node (the holder) and the Raft leader (the grantor). Both sides are pure and live on
- * monotonic times that are given to them; nothing of a lease is written to Raft but its end.
+ * Failure detection by leases between each node (the holder) and the Raft leader (the grantor). Both sides are pure and
+ * are given monotonic times as input. Only a lease's expiry is written to Raft.
  *
- *     holder   sends a renewal every `renewMs`; a granted one holds for `sessionMs` from when it was SENT
- *     grantor  waits longer, from when it was RECEIVED: by as much as two clocks within the drift bound can differ
+ *     holder   sends a renewal every `renewMs`; a granted one is valid for `sessionMs` from when it was SENT
+ *     grantor  counts from when it was RECEIVED, and waits longer by the most that two clocks within the drift bound can differ
  *
- * So a holder knows that its lease is over before the grantor acts on it. That is no more than good manners: what keeps a
- * writer out is the fence; only acknowledgements that a single node vouches for depend on the lease.
+ * So a holder knows that its lease has expired before the grantor acts on the expiry. Safety mostly does not rest on
+ * this: fencing keeps a replaced writer out. Only acknowledgements that a single node vouches for depend on the lease.
  *
- * A lease also tells its holder that nobody has taken over from it, as far as it knows the metadata. So a grant says what the
- * leader knew, and counts once the holder knows that too: else a node that was away, and whose segments were recovered
- * meanwhile, would go on with them as soon as it is heard again.
+ * A lease also assures its holder that no other node has taken over its partitions, as far as its metadata shows. So a
+ * grant carries the leader's position in the metadata log, and counts only once the holder has applied that far.
+ * Otherwise a node that was unreachable, and whose segments were recovered meanwhile, would resume them as soon as it
+ * reconnects.
  *
- * A new leader first grants everybody a full session. Its predecessor may still be granting, so every grant is shortened by the
- * time since a majority confirmed its leader. A leader that stalled does not count the time in which it could not have received
- * a renewal.
+ * A new leader first grants every node a full session. Its predecessor may still be granting, so every grant is
+ * shortened by the time since a majority last confirmed its leader. A leader that stalled does not count the time in
+ * which it could not have received a renewal.
  */
 import type { NodeId } from '../../base/ids.ts'
 
@@ -22,9 +23,9 @@ export interface LivenessSettings {
   readonly renewMs: number
   /** How long the holder may rely on a renewal. */
   readonly sessionMs: number
-  /** By how much a clock may run fast or slow: 0.05 is five in a hundred. */
+  /** The fraction by which a clock may run fast or slow: 0.05 is 5 %. */
   readonly driftMax: number
-  /** Ticks of the grantor further apart than this are a stall. */
+  /** A longer gap between two ticks of the grantor counts as a stall. */
   readonly stallMs: number
 }
 
@@ -39,37 +40,41 @@ export const defaultLivenessSettings: LivenessSettings = {
 
 export interface Holder {
   readonly settings: LivenessSettings
-  /** Null before the first renewal. */
+  /** When the last renewal was sent. Null before the first. */
   sentMs: number | null
   untilMs: number
-  /** What this node has applied of the metadata's log. */
+  /** The last index of the metadata log that this node has applied. */
   applied: number
-  /** Grants by a leader that knew more, the oldest first. */
+  /** Grants that count only once this node has applied more of the metadata log, oldest first. */
   waiting: readonly Grant[]
-  /** When the first renewal was sent whose grant waits, and no grant has counted since. Null while none waits. */
+  /**
+   * Since when the node has been behind: the send time of the first renewal whose grant had to wait, if no grant has
+   * counted since. Null if no grant is waiting.
+   */
   behindSinceMs: number | null
 }
 
 interface Grant {
   readonly sentAtMs: number
-  /** The last entry of the metadata's log that may have been committed when the leader granted. */
+  /** The last entry of the metadata log that may have been committed when the leader granted the renewal. */
   readonly knownThrough: number
 }
 
-/** Of a session's worth; a node that is further behind has no lease to wait for. */
+/** About one session's worth of grants. Older ones would have expired before they could count. */
 const waitingGrantsMax = 16
 /**
- * A node that cannot follow the metadata has no lease and serves nothing. After so many sessions it stops renewing, so that the controller
- * moves its partitions. It goes on when it has applied what one of its grants waits for.
+ * A node that cannot keep up with the metadata log has no lease and serves nothing. After this many sessions it stops
+ * renewing, so that the controller moves its partitions. It resumes once it has applied the entries that one of its
+ * grants waits for.
  */
 const behindSessionsMax = 3
 
 export type HolderEvent =
-  /** `renewMs`: in place of that of the settings. */
+  /** `renewMs`, if given, overrides the value in the settings. */
   | { readonly type: 'tick'; readonly nowMs: number; readonly renewMs?: number }
-  /** The leader granted the renewal that was sent then. */
+  /** The leader granted the renewal that was sent at `sentAtMs`. */
   | ({ readonly type: 'granted' } & Grant)
-  /** This node has applied the metadata's log up to there, and acted on it. */
+  /** This node has applied the metadata log up to `index`, and has acted on it. */
   | { readonly type: 'applied'; readonly index: number }
 
 export type HolderEffect =
@@ -98,7 +103,7 @@ function renew(holder: Holder, nowMs: number, renewMs: number): HolderEffect[] {
   if (sentMs !== null && !hasJumpedBack && nowMs - sentMs < renewMs) return []
   holder.sentMs = nowMs
   if (!hasJumpedBack) return [{ do: 'renew', sentAtMs: nowMs }]
-  // A clock that goes back would make the lease longer than was granted.
+  // The clock jumped back, which would make the lease longer than was granted. End it now.
   holder.untilMs = Math.min(holder.untilMs, nowMs)
   return [
     { do: 'lease', untilMs: holder.untilMs },
@@ -131,12 +136,12 @@ function applied(holder: Holder, index: number): HolderEffect[] {
 // ── the grantor
 
 interface Granted {
-  /** Null while it has not renewed with this leader: the leases of the leader before still count. */
+  /** Null until the node renews with this leader. Until then, a lease from the previous leader may still be valid. */
   incarnation: number | null
-  /** The newest boot that was registered as far as this leader knows; a newer one begins a session of its own. */
+  /** The newest registered incarnation that this leader knows of. A newer one starts a session of its own. */
   registered: number
   untilMs: number
-  /** Its connection broke, and it has not renewed since. */
+  /** The node's connection broke, and it has not renewed since. */
   isSuspect: boolean
   isExpired: boolean
 }
@@ -149,14 +154,14 @@ export interface Grantor {
 }
 
 export type GrantorEvent =
-  /** This node leads from now on; these are the nodes that there are. */
+  /** This node has become the Raft leader. `nodes` lists all nodes of the cluster. */
   | { readonly type: 'lead'; readonly nowMs: number; readonly nodes: readonly NodeId[] }
   | { readonly type: 'retire' }
   | { readonly type: 'renewal'; readonly nodeId: NodeId; readonly incarnation: number; readonly nowMs: number }
   | { readonly type: 'tick'; readonly nowMs: number }
   | { readonly type: 'peerDown'; readonly nodeId: NodeId; readonly nowMs: number }
 
-/** To be told to everybody through Raft. */
+/** A change of liveness that the driver proposes through Raft, so that all nodes learn of it. */
 export interface GrantorEffect {
   readonly do: 'expired' | 'returned'
   readonly nodeId: NodeId
@@ -184,18 +189,18 @@ export function grantorStep(grantor: Grantor, event: GrantorEvent): GrantorEffec
   }
 }
 
-/** Whether the node may be given work: it has a lease, and nothing speaks against it. */
+/** Whether the node may be given work: its lease has not expired, and its connection has not broken. */
 export function isLive(grantor: Grantor, nodeId: NodeId): boolean {
   const node = grantor.nodes.get(nodeId)
   return node !== undefined && !node.isSuspect && !node.isExpired
 }
 
-/** A registration is a sign of life as good as a renewal: a boot that the leader has not heard of before gets a session. */
+/** Treats a registration like a renewal: an incarnation that the leader has not seen before gets a session. */
 export function watch(grantor: Grantor, nodeId: NodeId, incarnation: number, nowMs: number): void {
   if (!grantor.isLeading) return
   const known = grantor.nodes.get(nodeId)
   if (known !== undefined && (known.registered === 0 || known.registered >= incarnation)) {
-    // The first look after an election: who is registered then has the session that everybody got.
+    // On the first call after an election, a registered node keeps the initial session that all nodes were granted.
     known.registered = Math.max(known.registered, incarnation)
     return
   }
@@ -203,7 +208,10 @@ export function watch(grantor: Grantor, nodeId: NodeId, incarnation: number, now
   grantor.nodes.set(nodeId, { incarnation, registered: incarnation, untilMs, isSuspect: false, isExpired: false })
 }
 
-/** Long enough that a holder whose clock is slow has ended its session by a clock that is fast. */
+/**
+ * How long the grantor waits. Long enough that the holder's session has ended even if the holder's clock is slow and
+ * the grantor's is fast.
+ */
 export function grantedMs({ sessionMs, driftMax }: LivenessSettings): number {
   return (sessionMs * (1 + driftMax)) / (1 - driftMax)
 }
@@ -229,7 +237,10 @@ function renewal(grantor: Grantor, event: Extract<GrantorEvent, { readonly type:
   return known?.isExpired === true ? [{ do: 'returned', nodeId, incarnation }] : []
 }
 
-/** It gets no more work, and its segments are recovered, but its lease runs on: it may only have lost this connection. */
+/**
+ * A suspect node gets no new work and its segments are recovered. Its lease keeps running, because it may have lost
+ * only this connection.
+ */
 function suspect(grantor: Grantor, nodeId: NodeId): GrantorEffect[] {
   const node = grantor.nodes.get(nodeId)
   if (node !== undefined) node.isSuspect = true
@@ -239,7 +250,7 @@ function suspect(grantor: Grantor, nodeId: NodeId): GrantorEffect[] {
 function expire(grantor: Grantor, nowMs: number): GrantorEffect[] {
   const gapMs = nowMs - grantor.tickMs
   grantor.tickMs = nowMs
-  // Renewals that came meanwhile still wait to be read.
+  // After a stall, renewals that arrived meanwhile are still unread, so the leases are extended by the gap.
   const isStall = gapMs > grantor.settings.stallMs
   const effects: GrantorEffect[] = []
   for (const [nodeId, node] of grantor.nodes) {

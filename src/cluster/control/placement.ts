@@ -1,15 +1,18 @@
 /**
- * Where the next segment of a partition goes. Pure: the same metadata and the same view of who lives give the same answer.
+ * Chooses the writer and the replicas of a partition's next segment. Pure: the same metadata and liveness give the same
+ * result.
  *
- * - Only nodes that live; never one that is to be avoided; one whose disk is full only where there would be too few without it.
- * - As many copies as the topic wants, or as many as there are nodes for, with a quorum of their own; none below
- *   min.insync.replicas.
- * - Of a partition that is assigned to nodes, those; others stand in for the ones that do not live.
- * - Only a node with the broker role writes, and only one with the storage role gets a copy. The writer has a copy if it may.
- * - The writer stays as long as it can, so that its clients need not look for another; a rotation moves it to the node that
- *   writes least, or comes first in the assignment.
- * - The other copies go to as many racks as there are, and to as many machines, then to the nodes with the least to do; where all that is equal
- *   they stay where they are.
+ * - Only live nodes are used, and never one in `avoid`. A node with a full disk is used only if there would otherwise
+ *   be too few.
+ * - The segment gets the topic's replication factor, or fewer replicas with a matching quorum if nodes are lacking, but
+ *   never fewer than `min.insync.replicas`.
+ * - An assigned partition uses its assigned nodes. Other nodes substitute for those that are down.
+ * - Only a node with the broker role writes, and only one with the storage role gets a replica. The writer gets a
+ *   replica if it may.
+ * - The writer stays as long as it can, so that clients need not find a new leader. A rotation moves it to the node
+ *   that writes the fewest partitions, or that is first in the assignment.
+ * - The other replicas are spread over racks, then over machines, and then go to the least loaded nodes. On a tie they
+ *   stay where they are.
  */
 import type { NodeId } from '../../base/ids.ts'
 import {
@@ -28,29 +31,29 @@ import { type Metadata, machineOf } from '../metadata.ts'
 import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
 import { type Room, roomiest } from './room.ts'
 
-/** A node that a copy could go to. */
+/** A node that could become the writer or a replica. */
 interface Candidate extends Replica, NodeLoad {
   readonly rack: string
   readonly machine: string
   readonly mayWrite: boolean
   readonly mayStore: boolean
-  /** Has a copy of the segment before. */
+  /** Whether the node has a replica of the previous segment. */
   readonly isCurrent: boolean
-  /** The place in the partition's assignment; behind the last for a node that is not in it. */
+  /** The node's position in the partition's assignment. For a node that is not assigned, the assignment's length. */
   readonly rank: number
-  /** Breaks ties, differently for each partition. */
+  /** A hash that breaks ties, differently for each partition. */
   readonly lot: number
 }
 
-/** What is known of the nodes besides the metadata. */
+/** The metadata, and the state of the nodes that the metadata does not record. */
 export interface PlacementView {
   readonly metadata: Metadata
   readonly isLive: (nodeId: NodeId) => boolean
-  /** Left out where all have room. */
+  /** A node's free disk space. If absent, all nodes have space. */
   readonly roomOf?: (nodeId: NodeId) => Room
-  /** Left out where all reach the object store. */
+  /** Whether a node cannot reach the object store. If absent, all nodes can. */
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
-  /** Instead of the metadata's: with what was placed in the same breath. */
+  /** Overrides the metadata's loads, to include placements that were just made and are not committed yet. */
   readonly loads?: ReadonlyMap<NodeId, NodeLoad>
 }
 
@@ -58,27 +61,27 @@ export interface PlacementWish extends PlacementView {
   readonly partition: PartitionId
   readonly avoid: readonly NodeId[]
   readonly reason: SealReason
-  /** Who is to write, if it can. */
+  /** The node that should be the writer if it is eligible. */
   readonly preferred?: NodeId
 }
 
-/** Null when fewer nodes live than the topic wants in sync. */
+/** Returns null if fewer eligible nodes are live than `min.insync.replicas`. */
 export function placeNext(wish: PlacementWish): Placement | null {
   const record = wish.metadata.partition(wish.partition)
   if (record === null) return null
   return place(wish, record, record.chain.at(-1) ?? null)
 }
 
-/** What a partition is to have, whether it is there yet or not. */
+/** The desired replication of a partition, which need not exist yet. */
 type Wanted = Pick<Partition, 'config' | 'assignment'>
 
-/** The first segments of a topic that is to be made; partitions for which there are not enough nodes are left out. */
+/** Places the first segments of a new topic. Partitions for which there are not enough nodes are left out. */
 export function placeTopic(
   view: PlacementView,
   topic: Pick<PartitionId, 'topicId'> & {
     readonly partitions: number
     readonly replication: ReplicationConfig
-    /** Of each partition the nodes that are to have it; left out where that is free. */
+    /** The assigned nodes of each partition. Absent if the cluster chooses them. */
     readonly assignments?: readonly (readonly NodeId[])[]
   },
 ): { readonly partition: number; readonly next: Placement }[] {
@@ -112,7 +115,8 @@ function place(wish: PlacementWish, { config, assignment }: Wanted, current: Seg
   const copies = Math.min(config.replicas, candidates.length)
   if (copies < config.minInsync || copies === 0 || writers.length === 0) return null
   const writer = chooseWriter(writers, wish, assignment, current)
-  // Else the writer would take the place of an assigned node for good.
+  // If only storage nodes are assigned, the writer gets no replica. Otherwise it would permanently displace an assigned
+  // node.
   const isForStorageNodes = assignment.length > 0 && assignment.every(id => isStorageOnly(wish.metadata, id))
   const isAssignedEnough = isForStorageNodes && candidates.some(({ rank }) => rank < assignment.length)
   const mayCache = !writer.mayStore || isAssignedEnough
@@ -126,7 +130,7 @@ function place(wish: PlacementWish, { config, assignment }: Wanted, current: Seg
   }
 }
 
-/** A stored segment has a writer and nothing else. */
+/** A diskless segment has only a writer, which is listed as its single replica. */
 function placeStored(
   wish: PlacementWish,
   live: Candidate[],
@@ -141,12 +145,12 @@ function placeStored(
   return { writer: nodeId, writerIncarnation: incarnation, replicas: [{ nodeId, diskId, incarnation }], ackQuorum: 1 }
 }
 
-/** Who waits for a copy on a full disk waits long. */
+/** Prefers nodes with free disk space, because a replica on a full disk would stall acknowledgements. */
 function ableOf({ roomOf }: PlacementView, live: Candidate[], needed: number): readonly Candidate[] {
   return roomiest(live, ({ nodeId }) => roomOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
 }
 
-/** A node with both roles writes only where it could have a copy too. */
+/** A node with both roles may be the writer only if it could also hold a replica. */
 function writersOf(view: PlacementView, live: Candidate[], storing: readonly Candidate[]): readonly Candidate[] {
   const all = live.filter(one => one.mayWrite)
   const brokers = ableOf(view, all, 1).filter(one => !one.mayStore)
@@ -166,7 +170,7 @@ function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], curren
     if (!isLive(nodeId) || avoid.includes(nodeId)) continue
     const isCurrent = current?.replicas.some(replica => replica.nodeId === nodeId) ?? false
     const { writers, copies } = loadOf(loads, nodeId)
-    // What the partition itself weighs moves with it.
+    // Subtract the partition's own load, which moves with it.
     const isOpen = current?.end === null
     const at = assignment.indexOf(nodeId)
     found.push({
@@ -198,7 +202,8 @@ function chooseWriter(
   const able = assigned.length > 0 ? assigned : candidates
   const wanted = candidates.find(({ nodeId }) => nodeId === preferred)
   if (wanted !== undefined) {
-    // Writers that take turns do so among the nodes that are to have copies; else somebody has his reason.
+    // With rotating writers, the rotation stays among the assigned nodes. For any other reason, the caller's preference
+    // is followed.
     const isTurn = reason === 'size' || reason === 'age'
     return isTurn && !able.includes(wanted) ? nextInTurn(able, wanted) : wanted
   }

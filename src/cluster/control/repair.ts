@@ -1,11 +1,13 @@
 /**
- * The auditor of sealed segments: each should have as many complete replicas as its topic wants, on nodes that stay, on the nodes that
- * the partition is assigned to if it is, and else on as many racks as there are and off disks that fill. It orders what is missing,
- * for the segments with the fewest replicas first. Every move is a copy and then the removal of a surplus replica, which never comes
- * before enough others are complete. What is recorded of lost disks is taken out. Segments that were released to the object store are
- * left alone.
+ * The auditor of sealed segments. Each segment should have as many complete replicas as its topic's replication factor,
+ * on nodes that are not leaving. They should be on the assigned nodes if the partition has an assignment, and otherwise
+ * spread over racks and off disks that are filling up.
  *
- * `audit-queue.ts` says which segments are looked at, and `copy-orders.ts` where and when a copy is made.
+ * The auditor orders the missing replicas, starting with the segments that have the fewest. A move is a copy followed
+ * by the removal of the surplus replica, which never happens before enough others are complete. Replicas on lost disks
+ * are removed from the metadata. Segments whose replicas were deleted after their upload are left alone.
+ *
+ * `audit-queue.ts` decides which segments are checked, and `copy-orders.ts` where and when a segment is copied.
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import {
@@ -39,9 +41,12 @@ import {
 } from './copy-orders.ts'
 import type { ControllerSettings, Round } from './round.ts'
 
-/** Of one partition, in one round. */
+/** The limit on surplus replicas removed from one partition in one round. */
 const removalsMax = 32
-/** Of one round, a few milliseconds: a segment that is as wanted costs 1, and any other `workOfOthers`. */
+/**
+ * The work budget of one round, which takes a few milliseconds. A healthy segment costs 1, and any other costs
+ * `workOfOthers` more.
+ */
 const workMax = 20_000
 const workOfOthers = 20
 /** A segment that is down to one replica waits for an absent node no longer than a restart of its process takes. */
@@ -50,26 +55,29 @@ const drainWaitsMs = 500
 
 export interface Repairs extends CopyOrders {
   readonly queue: AuditQueue
-  /** When a copy was last asked to be given up, or to be salvaged. */
+  /** For each segment, when the removal or salvage of a replica was last requested. */
   readonly removals: Map<SegmentId, number>
-  /** Since when nodes are not there. */
+  /** Since when each absent node has been down. */
   readonly absences: Map<NodeId, number>
-  /** Since when this controller has seen nodes drain. */
+  /** Since when this controller has seen each node draining. */
   readonly drains: Map<NodeId, number>
-  /** When partitions that wait for something were last queued again. */
+  /** When the partitions with postponed work were last queued again. */
   retriedMs: number
   hasCopyEnded: boolean
 }
 
-/** What one round of the auditor works with. */
+/** The inputs and results of one round of the auditor. */
 interface Audit {
   readonly repairs: Repairs
   readonly settings: ControllerSettings
   readonly round: Round
   readonly receivers: readonly NodeId[]
-  /** Nodes on which a replica is well placed. */
+  /** The nodes on which a replica may stay: live storing nodes whose disks are not being relieved. */
   readonly settled: ReadonlyMap<NodeId, { readonly diskId: DiskId; readonly rack: string }>
-  /** How many racks can take a replica; 0 unless every node names its rack, as they do one by one in a rolling restart. */
+  /**
+   * How many racks can take a replica. It is 0 until every node has a rack, because racks are configured one by one in
+   * a rolling restart.
+   */
   readonly racks: number
   readonly needs: { readonly need: Need; readonly able: NodeId[] }[]
   readonly budget: Budget
@@ -113,7 +121,10 @@ export function repair(repairs: Repairs, settings: ControllerSettings, round: Ro
   for (const { need, able } of needs) copy(repairs, settings, round, need, able)
 }
 
-/** A draining controller hands over at once, and its successor would order the same copies from other nodes. */
+/**
+ * Copies for a new drain wait briefly. A draining controller hands over at once, and its successor would order the same
+ * copies again on other nodes.
+ */
 const isDrainNew = ({ drains }: Repairs, nowMs: number) =>
   [...drains.values()].some(sinceMs => nowMs - sinceMs < drainWaitsMs)
 
@@ -133,7 +144,7 @@ function noteAbsences({ absences }: Repairs, { metadata, isLive, nowMs }: Round)
   for (const nodeId of metadata.nodes.keys()) if (!isLive(nodeId) && !absences.has(nodeId)) absences.set(nodeId, nowMs)
 }
 
-/** All that an audit depends on besides the partition's record. */
+/** A fingerprint of all inputs of an audit other than the partition's record. */
 function factsOf({ absences, relief }: Repairs, { absenceMs }: ControllerSettings, round: Round): string {
   let facts = `${round.metadata.featureLevel} ${relief.facts}`
   for (const [nodeId, node] of round.metadata.nodes) {
@@ -155,7 +166,10 @@ function beginAudit(repairs: Repairs, settings: ControllerSettings, round: Round
   return { repairs, settings, round, receivers, settled, racks, needs: [], budget }
 }
 
-/** Forgets the copies that are complete or no longer needed, and repeats the orders of the others: they may have been lost. */
+/**
+ * Forgets copies that are complete or no longer needed, and resends the orders for the others, which may have been
+ * lost.
+ */
 function followCopies(audit: Audit): void {
   const { repairs, settings, round } = audit
   for (const [id, copying] of repairs.underWay) {
@@ -170,7 +184,8 @@ function followCopies(audit: Audit): void {
     const sources = sourcesOf(round, segment)
     const isOver = hasChecksum(segment) && (sources.includes(target) || !mayStore(round.metadata.nodes.get(target)))
     const isDue = round.nowMs - copying.orderedMs >= settings.repeatMs
-    // Bytes that leave a disk were counted when their copy began.
+    // A move off a full disk is not re-evaluated, because its bytes were already counted against the plan when it
+    // began.
     const isNeeded = () => (reason === 'disk' ? sources.length > 0 : needOf(audit, partition, record, segment) !== null)
     if (isOver || (isDue && !isNeeded())) repairs.underWay.delete(id)
     else if (isDue) sendOrder(round, id, Object.assign(copying, { sources }))
@@ -190,7 +205,8 @@ function segmentFrom({ chain }: Partition, base: Offset): Segment | undefined {
 function auditChain(audit: Audit, id: PartitionId, record: Partition, from: number) {
   const { repairs, round, budget } = audit
   const wanted = record.config.replicas
-  // Each raises the partition's version by one, if nothing else comes between them; else those behind are refused.
+  // Each removal is proposed for the version that the previous one produces. If another command intervenes, the later
+  // removals are refused.
   let removals = 0
   let isWaiting = false
   let next = from
@@ -221,7 +237,7 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
   return { next, isWaiting }
 }
 
-/** False where no node can take it, which stays so until a node changes. */
+/** Returns false if no node can take the replica. That stays so until a node changes. */
 function queueCopy({ repairs, round, receivers, needs }: Audit, need: Need): boolean {
   const able = ableFor(repairs, round, receivers, need)
   if (able.length === 0 && (hasChecksum(need.segment) || need.from !== undefined)) return false
@@ -229,7 +245,10 @@ function queueCopy({ repairs, round, receivers, needs }: Audit, need: Need): boo
   return true
 }
 
-/** Exactly the replicas that are wanted, all complete and well placed: true of nearly all, so it allocates nothing. */
+/**
+ * Whether the segment has exactly the wanted replicas, all complete and well placed. This holds for nearly all
+ * segments, so it allocates nothing.
+ */
 function isWhole({ settled, racks }: Audit, { replicas, complete }: Segment, record: Partition): boolean {
   const { config, assignment } = record
   if (replicas.length !== config.replicas || complete?.length !== config.replicas) return false
@@ -245,7 +264,7 @@ function isWhole({ settled, racks }: Audit, { replicas, complete }: Segment, rec
   return assignment.length > 0 || distinct >= Math.min(racks, replicas.length)
 }
 
-/** Null where the segment needs no copy, or no running node has it. */
+/** Returns null if the segment needs no new replica, or if no live node has a complete one to copy from. */
 function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segment): Need | null {
   const { round } = audit
   const { nodes } = round.metadata
@@ -255,7 +274,7 @@ function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segme
   const isInStore = isArchived(segment)
   const isLast = sources.length === 1 && !isInStore
   const there = segment.replicas.filter(replica => isComplete(segment, replica) && mayReturn(audit, replica, isLast))
-  // A drain copies nothing that the object store has.
+  // A drain does not copy segments that the object store has.
   const isExcused = ({ nodeId }: Replica) =>
     isInStore && record.movedFrom.length === 0 && nodes.get(nodeId)?.state === 'draining'
   const standing = there.filter(replica => mayStore(nodes.get(replica.nodeId)) || isExcused(replica))
@@ -273,7 +292,10 @@ function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segme
   return !isInStore && racks.size < Math.min(audit.racks, wanted) ? { ...about, reason: 'rack' } : null
 }
 
-/** A compactor would fetch the segment again. */
+/**
+ * Whether this node compacts the partition. Moving its replica away is pointless, because it would fetch the segment
+ * again.
+ */
 function compactsOn({ metadata }: Round, { topicId }: PartitionId, record: Partition, nodeId: NodeId): boolean {
   const { chain } = record
   if (compactingNode(metadata, record) !== nodeId) return false
@@ -289,21 +311,21 @@ function isOnItsDisk({ metadata }: Round, { nodeId, diskId }: Replica): boolean 
 
 const isThere = (round: Round, replica: Replica) => round.isLive(replica.nodeId) && isOnItsDisk(round, replica)
 
-/** Running nodes that have all of it. */
+/** The live nodes that have a complete replica. */
 function sourcesOf(round: Round, segment: Segment): NodeId[] {
   return segment.replicas.filter(one => isComplete(segment, one) && isThere(round, one)).map(({ nodeId }) => nodeId)
 }
 
-/** There, or away for so short a time that it is waited for. */
+/** Whether the replica's node is live, or has been down so briefly that it is still waited for. */
 function mayReturn({ repairs, settings: { absenceMs }, round }: Audit, replica: Replica, isLast: boolean): boolean {
   const sinceMs = repairs.absences.get(replica.nodeId)
   const waitMs = isLast ? Math.min(absenceMs, lastReplicaWaitsMs) : absenceMs
   return isOnItsDisk(round, replica) && (sinceMs === undefined || round.nowMs - sinceMs < waitMs)
 }
 
-// ── replicas that are too many, or gone
+// ── surplus and lost replicas
 
-/** Proposes to take out the copy that is worth least, unless enough complete ones would not be left; whether it did. */
+/** Proposes to remove the least valuable replica, unless too few complete ones would remain. Returns whether it did. */
 function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Partition, segment: Segment): boolean {
   if (repairs.removals.has(segment.id)) return false
   const { relief } = repairs
@@ -321,7 +343,8 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
   const crowding = ({ nodeId }: Replica) =>
     relief.isCrowded(nodeId) && !compactsOn(round, id, record, nodeId) ? relief.shareOf(nodeId) : 0
   const surplus = segment.replicas.filter(replica => !isAssigned(replica))
-  // The leader serves reads, and a compactor has fetched its replica on purpose.
+  // Prefer to keep the compacting node's replica: a leader serves reads from it, and any other compactor has fetched it
+  // on purpose.
   const keeper = compactingNode(round.metadata, record)
   const isLeader = ({ nodeId }: Replica) => nodeId === keeper
   const [least] = surplus.sort(
@@ -349,8 +372,9 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
 }
 
 /**
- * Every complete copy went with its disk. Where the archive has the segment it is released. Else a replica that the record has as incomplete
- * may have all of it after all, having been the last to acknowledge: it checks itself, and says so.
+ * Handles a segment whose complete replicas were all lost with their disks. If the segment is uploaded, the lost
+ * replicas are removed. Otherwise a replica recorded as incomplete may still have everything, if it was only the last
+ * to acknowledge. Each such replica is ordered to verify itself and report.
  */
 function salvage(repairs: Repairs, round: Round, id: PartitionId, segment: Segment): void {
   if (isArchived(segment)) removeLost(repairs, round, id, segment)
@@ -365,7 +389,7 @@ function salvage(repairs: Repairs, round: Round, id: PartitionId, segment: Segme
   }
 }
 
-/** Nobody will say of a lost disk that its copy is deleted. */
+/** Removes a replica on a lost disk from the metadata, because no node will ever report it as deleted. */
 function removeLost(repairs: Repairs, round: Round, id: PartitionId, segment: Segment): void {
   const lost = segment.replicas.find(replica => !isOnItsDisk(round, replica))
   if (lost === undefined || repairs.removals.has(segment.id)) return

@@ -1,12 +1,15 @@
-/** What nodes' disks have for new records, as those tell of themselves. */
+/** How much free disk space nodes have for new records, as they report it. */
 
 /**
- * `passing`: it has room, and lately had none. Retention of a disk that is nearly full makes some now and then; whoever gives it copies then gives
- * them elsewhere soon after.
+ * `lasting`: the disk has free space. `none`: it is full. `passing`: it has space now but was full recently. Retention
+ * frees a little space on a nearly full disk now and then, and replicas placed there would soon have to move again.
  */
 export type Room = 'lasting' | 'passing' | 'none'
 
-/** Of these those with the best room, if there are `enough` of them; else also those with less. */
+/**
+ * Returns the nodes with the best class of free space if there are `enough` of them, and otherwise also those of the
+ * next classes.
+ */
 export function roomiest<Node>(nodes: readonly Node[], roomOf: (node: Node) => Room, enough: number): readonly Node[] {
   const lasting = nodes.filter(node => roomOf(node) === 'lasting')
   if (lasting.length >= enough) return lasting

@@ -8,52 +8,58 @@ import type { Spaces } from './disk-relief.ts'
 import type { Room } from './room.ts'
 
 export interface ControllerSettings {
-  /** An order or proposal that has shown no effect is given again after this. */
+  /** An order or proposal that has had no effect is repeated after this time. */
   readonly repeatMs: number
-  /** A recovery by a node that lives is left to it for so long, then given to another. */
+  /** A live recoverer gets this long to finish. Then the recovery is given to another node. */
   readonly recoveryMs: number
-  /** Between two attempts to give an open segment more copies. */
+  /** The pause between two attempts to give an open segment more replicas. */
   readonly growPauseMs: number
-  /** Between two plans of the balancer, and between two returns of writers to their preferred nodes. */
+  /**
+   * The pause between two plans of the balancer, and between two rounds of moving writers back to their preferred
+   * nodes.
+   */
   readonly rotationPauseMs: number
-  /** How long the nodes have for the files of a deleted topic before it is forgotten. */
+  /** How long nodes have to delete a deleted topic's files before the metadata forgets the topic. */
   readonly purgeMs: number
-  /** A node that is down for longer than this is not waited for: its copies are made elsewhere. */
+  /** If a node is down for longer than this, its replicas are recreated on other nodes. */
   readonly absenceMs: number
   /** A voter that is down for longer than this is replaced. */
   readonly voterAbsenceMs: number
-  /** A copy that was ordered is given up after this and the time that its bytes may take, and ordered again. */
+  /** An ordered segment copy times out after this plus an allowance for its size, and is then ordered again. */
   readonly repairMs: number
-  /** Copies on their way to one node at a time: by bytes (a single larger one still goes, alone) and by number; and in all. */
+  /**
+   * Limits on concurrent segment copies: the bytes per target node (a single larger segment is still copied, alone),
+   * the number per target node, and the total number.
+   */
   readonly repairBytesPerNodeMax: number
   readonly repairsPerNodeMax: number
   readonly repairsMax: number
-  /** Partitions whose sealed segments are looked at in one round. */
+  /** How many partitions have their sealed segments audited in one round. */
   readonly auditedMax: number
-  /** Of topics that do not say it themselves. */
+  /** The default for topics that do not set `tidelog.segment.writer`. */
   readonly segmentWriter: 'sticky' | 'rotate'
-  /** Whether preferred writers are given back what others write. */
+  /** Whether leadership is moved back to preferred writers automatically. */
   readonly leadsBack: boolean
 }
 
-/** What a round sees. */
+/** The inputs of one controller round, and the orders that it collects. */
 export interface Round extends Spaces {
   readonly metadata: Metadata
   readonly nowMs: number
   readonly wallMs: number
   readonly isLive: (nodeId: NodeId) => boolean
-  /** Lives, and is not about to stop: it may be given something new. */
+  /** Whether the node is live and not shutting down, so that it may be given new work. */
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly roomOf: (nodeId: NodeId) => Room
   readonly lacksStore?: (nodeId: NodeId) => boolean
-  /** How many nodes stay and have room now. */
+  /** The number of storing nodes that are live, are not shutting down, and have free disk space. */
   readonly withRoom: number
-  /** The metadata's, with what was ordered in this round. */
+  /** The node loads from the metadata, plus the effect of this round's orders. */
   readonly loads: LoadByNode
   readonly orders: Order[]
 }
 
-/** What a node's chain core is told by the leader. */
+/** An event that the controller sends to a node's chain core. */
 export type ChainOrder = Extract<ChainEvent, { readonly type: 'placement' | 'recover' | 'repair' }>
 
 export type Order =

@@ -1,11 +1,12 @@
 /**
- * Which nodes vote in the metadata quorum, and the next step towards that (docs/internals/decisions/0047-three-or-five-voters.md).
- * Pure. Every node is a member of Raft; those that do not vote are learners.
+ * Decides which nodes vote in the metadata quorum, and the next step towards that
+ * (docs/internals/decisions/0047-three-or-five-voters.md). Pure. Every node is a Raft member, and those that do not
+ * vote are learners.
  *
  * Below feature level 10 every node votes, because a controller of an earlier release would promote the learners again.
  *
- * A voter is replaced in two steps, a promotion and then a demotion, and only if that makes the set of voters strictly better.
- * So the changes come to an end, and a new controller continues from whatever it finds.
+ * A voter is replaced in two steps, a promotion and then a demotion, and only if that makes the set of voters strictly
+ * better. So the changes terminate, and a new controller can continue from any intermediate state.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { type Membership, type MembershipChange, majorityOf, type Seat, seatOf } from '../../raft/membership.ts'
@@ -20,29 +21,29 @@ export interface QuorumView {
   readonly metadata: Records
   readonly membership: Membership
   readonly leader: NodeId
-  /** It is in contact with the leader now. */
+  /** Whether the node is in contact with the leader now. */
   readonly isLive: (nodeId: NodeId) => boolean
-  /** It has been down for so long that it is not waited for. */
+  /** Whether the node has been down for so long that it is no longer waited for. */
   readonly isAbsent: (nodeId: NodeId) => boolean
-  /** No segment needs this draining node any more. Expensive. */
+  /** Whether no segment needs this draining node any more. Expensive to compute. */
   readonly isDrained: (nodeId: NodeId) => boolean
 }
 
 export type QuorumStep =
-  /** The first of these changes that Raft accepts is made. None: there is nothing to do. */
+  /** The driver makes the first of these changes that Raft accepts. An empty list means that there is nothing to do. */
   | { readonly do: 'change'; readonly choices: readonly MembershipChange[] }
-  /** The leader drains or is to lose its vote, and first hands over to one of these voters. */
+  /** The leader is draining or must lose its vote, so it first transfers the leadership to one of these voters. */
   | { readonly do: 'transfer'; readonly successors: readonly NodeId[] }
 
 export function nextQuorumStep(view: QuorumView): QuorumStep {
   const { metadata, membership } = view
-  // The vote of a disk that is gone counts against every majority, so it goes first.
+  // Remove members whose disk is gone first, because their votes can never help to form a majority.
   const gone = membership.filter(seat => isGone(metadata, seat))
   const others = gone.filter(({ nodeId }) => nodeId !== view.leader)
   if (others.length > 0) return change('remove', others)
   if (gone.length > 0 && successorsOf(view).length > 0) return { do: 'transfer', successors: successorsOf(view) }
   const seated = new Set(membership.map(({ nodeId }) => nodeId))
-  // Whether it is up does not matter: a node that is no member does not know the leader, and so gets no lease.
+  // Add new nodes even if they seem down: a non-member does not know the leader, and so cannot get a lease.
   const newcomers = [...metadata.nodes].filter(([nodeId, { diskId }]) => !seated.has(nodeId) && diskId !== noDisk)
   if (newcomers.length > 0) {
     const members = newcomers.map(([nodeId, { diskId }]) => ({ nodeId, diskId }))
@@ -53,7 +54,7 @@ export function nextQuorumStep(view: QuorumView): QuorumStep {
   return change('promote', learners)
 }
 
-/** The node was removed, is lost, or has another disk by now. */
+/** Whether the member's node was removed, is lost, or now has another disk. */
 function isGone({ nodes, removedNodes }: Records, { nodeId, diskId }: Seat): boolean {
   const node = nodes.get(nodeId)
   return node === undefined ? removedNodes.has(nodeId) : node.diskId !== diskId
@@ -73,11 +74,11 @@ interface Candidate extends Seat {
   readonly isLive: boolean
   readonly rack: string
   readonly machine: string
-  /** What speaks against its vote, whoever else votes. */
+  /** How unsuitable the node is as a voter, regardless of the other voters. */
   readonly cost: number
 }
 
-/** Each outweighs any number of those after it. */
+/** Each cost outweighs any number of the smaller ones. */
 const costs = { absent: 1e8, draining: 1e6, notPreferred: 1e4, sameRack: 1e2, sameMachine: 1 }
 
 function chooseVoters(view: QuorumView): QuorumStep {
@@ -87,18 +88,20 @@ function chooseVoters(view: QuorumView): QuorumStep {
   const preferred = preferredOf(metadata, able)
   const candidates = membership.map(seat => candidateOf(view, seat, preferred))
   const voters = candidates.filter(({ role }) => role === 'voter')
-  // A node is removed only after it has lost its vote. Where too few others stay, it keeps the vote until it is drained.
+  // A node is removed only after it has lost its vote. If too few other nodes stay, it keeps the vote until it is
+  // drained.
   const areTooFew = present.filter(([, node]) => mayVote(node)).length < 3
   const counted = areTooFew ? present.filter(([nodeId, node]) => mayVote(node) || !view.isDrained(nodeId)) : present
   const wanted = votersWanted(metadata, counted.length, preferred)
   if (voters.length > wanted) return demoteOne(view, voters)
-  // A draining node may stay a voter for lack of others, but its removal must not wait for an election.
+  // A draining node may stay a voter for lack of others, but it must not stay the leader, or its removal would have to
+  // wait for an election.
   const successors = mayVote(metadata.nodes.get(view.leader)) ? [] : successorsOf(view)
   if (successors.some(nodeId => mayVote(metadata.nodes.get(nodeId)))) return { do: 'transfer', successors }
   const learners = candidates.filter(({ role, isLive }) => role === 'learner' && isLive)
   const bestFirst = (some: Candidate[]) => some.sort((a, b) => costAmong(voters, a) - costAmong(voters, b))
   if (voters.length < wanted) {
-    // An even number of voters survives no more failures than one voter less, and needs one more node for a majority.
+    // An even number of voters tolerates no more failures than one voter fewer, and needs one more node for a majority.
     const staysEven = voters.length % 2 === 1 && learners.length < 2
     return change('promote', staysEven ? [] : bestFirst(learners))
   }
@@ -108,8 +111,8 @@ function chooseVoters(view: QuorumView): QuorumStep {
 }
 
 /**
- * Five voters only where five nodes are fit for it, and where they survive the loss of a rack or a machine if three would.
- * Two nodes have one voter: with two, the loss of either would stop both.
+ * Five voters are used only if five nodes are suitable, and if five would survive the loss of a rack or machine
+ * whenever three would. Two nodes have one voter, because with two voters the loss of either would stop both.
  */
 function votersWanted(metadata: Records, nodes: number, preferred: readonly Node[]): number {
   const spreadsFive = (domainOf: DomainOf) => {
@@ -124,15 +127,15 @@ type DomainOf = (node: Node) => string
 
 const failureDomains = ({ nodes }: Records): DomainOf[] => [({ rack }) => rack, node => machineOf(node, nodes.values())]
 
-/** Those of the nodes that the voters should be chosen from. */
+/** The subset of `able` from which voters should be chosen. */
 function preferredOf(metadata: Records, able: readonly Node[]): Node[] {
-  // A node that stores no records may be thrown away with its disk at any time.
+  // A node that stores no records may be discarded with its disk at any time.
   const storing = able.filter(mayStore)
-  // A node that names no rack may be in any of them.
+  // A node without a rack may be in any rack.
   const named = storing.filter(({ rack }) => rack !== '')
   if (new Set(named.map(({ rack }) => rack)).size >= 3) return named
   if (storing.length === able.length) return storing
-  // One of two racks or machines has a majority, unless a broker in a third breaks the tie.
+  // With two racks or machines, one of them holds the majority, unless a broker in a third is added as a tie-breaker.
   for (const domainOf of failureDomains(metadata)) {
     const domains = new Set(storing.map(domainOf))
     const third = domains.size === 2 && able.find(node => domainOf(node) !== '' && !domains.has(domainOf(node)))
@@ -150,7 +153,10 @@ function candidateOf({ metadata, isLive, isAbsent }: QuorumView, seat: Seat, pre
   return { nodeId, diskId, role, isLive: isLive(nodeId), rack: node?.rack ?? '', machine, cost }
 }
 
-/** What a candidate adds to the cost of the other voters, not counting the one that it would replace. */
+/**
+ * A candidate's own cost plus the cost of sharing racks and machines with the other voters, ignoring the voter that it
+ * would replace.
+ */
 function costAmong(voters: readonly Candidate[], candidate: Candidate, replaced?: Candidate): number {
   let { cost } = candidate
   for (const voter of voters) {
@@ -161,7 +167,10 @@ function costAmong(voters: readonly Candidate[], candidate: Candidate, replaced?
   return cost
 }
 
-/** A voter that is down goes first, however briefly it has been: then the voters that are left have a live majority. */
+/**
+ * A voter that is down is demoted first, however briefly it has been down, so that the remaining voters have a live
+ * majority.
+ */
 function demoteOne(view: QuorumView, voters: readonly Candidate[]): QuorumStep {
   const isLeader = ({ nodeId }: Candidate) => nodeId === view.leader
   const [worst] = voters.toSorted(
@@ -177,7 +186,7 @@ function demoteOne(view: QuorumView, voters: readonly Candidate[]): QuorumStep {
 
 // ── for health and for operators
 
-/** Whether a node has the place in the quorum that it is to have: it votes, or it is a learner and the voters are enough. */
+/** Whether a node has its proper role in the quorum: it is a voter, or it is a learner and there are enough voters. */
 export function isSeated(metadata: Records, membership: Membership, nodeId: NodeId): boolean {
   const node = metadata.nodes.get(nodeId)
   const seat = node === undefined ? null : seatOf(membership, { nodeId, diskId: node.diskId })
@@ -187,11 +196,14 @@ export function isSeated(metadata: Records, membership: Membership, nodeId: Node
   const areEnoughFor = (nodes: Node[]) =>
     voters.length >= votersWanted(metadata, nodes.length, preferredOf(metadata, nodes))
   const active = [...metadata.nodes.values()].filter(mayVote)
-  // The controller counts a node that is down until it is absent.
+  // Accept either count, because the controller keeps counting a node that is down until it is considered absent.
   return voters.length >= 5 || areEnoughFor(active.filter(({ isUp }) => isUp)) || areEnoughFor(active)
 }
 
-/** Voters that are gone for good, if the others are too few to keep a majority after one more loss. */
+/**
+ * The voters that are gone for good, if the remaining voters could not keep a majority after one more failure.
+ * Otherwise empty.
+ */
 export function votersInTheWay(metadata: Records, membership: Membership): NodeId[] {
   const voters = membership.filter(({ role }) => role === 'voter')
   const gone = voters.filter(seat => isGone(metadata, seat))

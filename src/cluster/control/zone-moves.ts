@@ -1,14 +1,18 @@
 /**
- * Moves diskless partitions to the zone that most of their records come from, which saves those records a way through the store. The balance
- * comes first: a partition moves, or changes places with another, only if both nodes stay near the mean or get nearer to it.
+ * Moves each diskless partition to the zone from which most of its records are produced, which spares those records a
+ * detour through the object store. Load balance takes priority: a partition moves, or swaps with another, only if both
+ * nodes stay near the mean or get closer to it.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { bytesTolerance, meanOf, type WriterMove, type WrittenPartition } from './balance-plan.ts'
 
-/** Of the partners that are tried on each node. */
+/** How many of a node's partitions are tried as partners for a swap. */
 const searchedMax = 64
 
-/** `racks` has the nodes that may give and take partitions. No partition moves twice, and none leaves its own zone. */
+/**
+ * `racks` gives the rack of each node that may give and take partitions. No partition moves twice, and none leaves the
+ * zone of its producers.
+ */
 export function planZones(racks: ReadonlyMap<NodeId, string>, partitions: readonly WrittenPartition[]): WriterMove[] {
   const byWriter = Map.groupBy(partitions, ({ writer }) => writer)
   const nodes = Array.from(racks, ([nodeId, rack]) => {
@@ -18,7 +22,7 @@ export function planZones(racks: ReadonlyMap<NodeId, string>, partitions: readon
     return { nodeId, rack, bytes, count: own.length, free: free.sort((a, b) => b.bytes - a.bytes) }
   })
   const mean = meanOf(nodes.map(({ bytes }) => bytes))
-  // Half of what would start a plan by bytes, so that the two do not undo each other.
+  // Half the tolerance that would start a plan by bytes, so that the two kinds of plan do not undo each other.
   const limit = bytesTolerance(mean) / 2
   const mayGain = ({ bytes }: { bytes: number }, gain: number) =>
     Math.abs(bytes + gain - mean) <= Math.max(limit, Math.abs(bytes - mean))

@@ -1,4 +1,7 @@
-/** What the ACL list, its dialogs and the access check share: the operations of each resource, and how an ACL is shown. */
+/**
+ * Code shared by the ACL list, its dialogs and the access check: the operations of each resource type, and how an ACL
+ * is displayed.
+ */
 import type { AclResourceType, AclRow, UserList } from '../../server/http/access/types.ts'
 import { useApi } from '../core/load.ts'
 import { Badge } from '../ui/badge.tsx'
@@ -43,7 +46,7 @@ export function Resource({ acl: { resourceType, patternType, resourceName } }: {
   )
 }
 
-/** As in "Allow Read on topic orders for alice". */
+/** Shows an ACL as a sentence, such as "Allow Read on topic orders for alice". */
 export function AclSentence({ acl, boxed = true }: { readonly acl: AclRow; readonly boxed?: boolean }) {
   return (
     <p class={classes('access-sentence', boxed && 'boxed')}>

@@ -1,4 +1,6 @@
-/** ACLs: list, create and delete. Before a change, the node says whether it would take away the user's own access. */
+/**
+ * Lists, creates and deletes ACLs. Before a change, the node reports whether it would take away the user's own access.
+ */
 import { useState } from 'preact/hooks'
 import type { AclList, AclPreview, AclRow } from '../../server/http/access/types.ts'
 import { apiPath, post } from '../core/api.ts'

@@ -1,4 +1,6 @@
-/** "May this user do that?": the node's authorizer answers, and names the ACL that decides. */
+/**
+ * The access check. The node's authorizer reports whether a user may perform an operation, and which ACL decides that.
+ */
 import type { AclDecision } from '../../server/http/access/types.ts'
 import { apiPath } from '../core/api.ts'
 import { useApi } from '../core/load.ts'

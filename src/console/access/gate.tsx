@@ -1,4 +1,7 @@
-/** Shows the login page in place of the console while the node asks for a login. The URL stays, so the user arrives where they meant to. */
+/**
+ * Shows the login page instead of the console while the node requires authentication. The URL is kept, so the user
+ * arrives at the intended screen after logging in.
+ */
 import { type ComponentChildren, Fragment } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { SessionInfo } from '../../server/http/access/types.ts'
@@ -22,7 +25,8 @@ export function Gate({ children }: { readonly children: ComponentChildren }) {
   const info = useStore(sessionInfo)
   useEffect(() => {
     if (info?.expiresAtMs == null) return
-    // If this browser's clock is ahead of the node's, it asks again until the node agrees.
+    // Check the session when it expires. If the browser's clock is ahead of the node's, keep checking until the node
+    // agrees.
     const timer = setTimeout(reload, Math.min(Math.max(info.expiresAtMs - Date.now(), 2_000), checkMs))
     return () => clearTimeout(timer)
   }, [info])

@@ -1,10 +1,10 @@
-/** Begins and ends the browser's session at this node. */
+/** Starts and ends the browser's session on this node. */
 import type { NewSession, SessionInfo } from '../../server/http/access/types.ts'
 import { get, post, refresh } from '../core/api.ts'
 import { sessionToken, setSession, setSessionToken } from '../core/session.ts'
 import { Store } from '../core/store.ts'
 
-/** What the node last said about this browser. */
+/** The node's latest report of this browser's session. */
 export const sessionInfo = new Store<SessionInfo | null>(null)
 /** Whether the last session ended without a logout. */
 export const hasExpired = new Store(false)
@@ -30,7 +30,7 @@ export function logInByPassword(user: string, password: string): Promise<void> {
 
 export function logInByToken(pasted: string): Promise<void> {
   const token = pasted.replace(/^\s*bearer\s/i, '').replace(/\s/g, '')
-  // A header cannot carry other characters, and no token has them.
+  // An HTTP header cannot carry other characters, and no valid token has them.
   if (!/^[!-~]+$/.test(token)) throw new Error('this is not a token')
   return logIn(`Bearer ${token}`)
 }
@@ -46,9 +46,9 @@ export async function logOut(): Promise<void> {
   const ending = post('session', {}, { method: 'DELETE', timeoutMs: 3_000 })
   setSessionToken(null)
   await ending.catch(() => {})
-  // Nothing that the user has seen stays in the page.
+  // Reload, so that no data that the user has seen stays in the page.
   location.reload()
 }
 
-/** Another tab has logged in or out. */
+/** Refresh when another browser tab logs in or out. */
 addEventListener('storage', ({ key }) => key?.endsWith('.session') && refresh())

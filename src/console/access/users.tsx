@@ -1,4 +1,4 @@
-/** The users that have a password: list, create, change a password, delete. */
+/** Lists, creates and deletes the users that have a password, and changes passwords. */
 import { useState } from 'preact/hooks'
 import type { UserList, UserRow } from '../../server/http/access/types.ts'
 import { apiPath, post } from '../core/api.ts'
@@ -136,7 +136,10 @@ export function Users() {
   )
 }
 
-/** A password is typed twice: a typing error in one's own, or in the first user's, locks the operator out. */
+/**
+ * A new password is typed twice, because a typo in the operator's own password, or in the first user's, would lock the
+ * operator out.
+ */
 function useNewPassword() {
   const [password, setPassword] = useState('')
   const [again, setAgain] = useState('')

@@ -1,4 +1,6 @@
-/** The chain as a screen of its own and as a tab of a topic: the writers, the picture or its table, and the timeline. */
+/**
+ * Shows segment chains, as a screen and as a tab of a topic: the writers, the picture or its table, and the timeline.
+ */
 import { useState } from 'preact/hooks'
 import type { Chain, ChainNode, ChainPartition, ChainSegment } from '../../server/http/cluster/types.ts'
 import { apiPath } from '../core/api.ts'
@@ -32,7 +34,7 @@ const views = [
   ['table', 'Table'],
 ] as const
 
-/** The table of one partition reaches this far back. */
+/** How many segments the table requests when it shows a single partition. */
 const segmentsOfOne = 1_000
 
 export function TopicChain({ topic }: { readonly topic?: string }) {
@@ -107,7 +109,7 @@ function Writers({ nodes, total }: Chain) {
   )
 }
 
-/** Nothing for a node that is up and active. */
+/** Renders nothing for a node that is up and active. */
 export function NodeBadge({ up, state }: Pick<ChainNode, 'up' | 'state'>) {
   if (state === 'lost') return <Badge tone="bad">Lost</Badge>
   return (

@@ -1,6 +1,6 @@
 /**
- * Partitions as rows of segments: width by bytes, colour by writer. Each topic has its own scale. The picture is one stop of the Tab key,
- * and the arrow keys move through it.
+ * Draws each partition as a row of segments, with width by size and colour by writer. Each topic has its own scale. The
+ * picture is a single tab stop, and the arrow keys move within it.
  */
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ChainPartition, ChainSegment } from '../../server/http/cluster/types.ts'
@@ -102,7 +102,7 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
 
 interface RowProps extends Pick<PictureProps, 'isUp'> {
   readonly partition: ChainPartition
-  /** The bytes that fill a row. */
+  /** The number of bytes that corresponds to a full row. */
   readonly scale: number
   readonly hasOlder: boolean
   readonly prefix: string
@@ -187,7 +187,10 @@ interface DetailsProps extends Pick<PictureProps, 'isUp'> {
   readonly segment: ChainSegment
 }
 
-/** Screen readers have the same in the segment's label. */
+/**
+ * The popup with a segment's details. It is hidden from screen readers, which get the same facts from the segment's
+ * label.
+ */
 function Details({ anchorId, partition, segment, isUp }: DetailsProps) {
   const element = useRef<HTMLDivElement>(null)
   useLayoutEffect(() => {

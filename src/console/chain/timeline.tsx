@@ -1,4 +1,4 @@
-/** Rolls, failovers and changes of nodes, the newest first. */
+/** The timeline of rolls, failovers and node changes, newest first. */
 import type { Timeline as Events, TimelineEvent } from '../../server/http/cluster/types.ts'
 import { apiPath } from '../core/api.ts'
 import { clockTime, dateTime } from '../core/format.ts'

@@ -1,4 +1,4 @@
-/** Segments and events in words, for the picture's details, its table and the timeline. */
+/** Text descriptions of segments and events, for the chain picture's popup, its table and the timeline. */
 import type { ChainPartition, ChainSegment, TimelineEvent } from '../../server/http/cluster/types.ts'
 import { bytes, count, plural } from '../core/format.ts'
 
@@ -24,7 +24,7 @@ export const placeNames = { disk: 'Disk', both: 'Disk and object store', store: 
 
 export const wasRecovered = ({ sealReason }: ChainSegment) => sealReason?.endsWith('recovery') === true
 
-/** It is not sealed, and no writer appends to it. */
+/** Whether the segment is unsealed although its partition has no leader. */
 export const isOrphan = ({ leader }: ChainPartition, { end }: ChainSegment) => end === null && leader === null
 
 export function stateText(partition: ChainPartition, segment: ChainSegment): string {

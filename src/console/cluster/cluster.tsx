@@ -1,4 +1,4 @@
-/** The cluster: its nodes, what lacks replicas, the timeline, and the cost of the object store. */
+/** The cluster screen: nodes, under-replicated partitions, the timeline, and the cost of the object store. */
 import { useState } from 'preact/hooks'
 import type { AffectedPartition, Cluster, Nodes } from '../../server/http/cluster/types.ts'
 import { Replicas } from '../chain/picture.tsx'

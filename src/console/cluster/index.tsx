@@ -1,4 +1,4 @@
-/** The overview, the nodes and the segment chains. */
+/** Registers the overview, cluster and chain screens. */
 import { ChainScreen, TopicChain } from '../chain/chain.tsx'
 import type { Subject } from '../core/subjects.ts'
 import { OverviewScreen } from '../overview/overview.tsx'

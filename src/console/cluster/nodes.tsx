@@ -1,4 +1,4 @@
-/** One card for each node, with its drain, and how to add one. */
+/** The card of each node with its drain controls, and the dialog that explains how to add a node. */
 import { useRef, useState } from 'preact/hooks'
 import type { ClusterNode, Drain, DrainPreview, NodeFacts } from '../../server/http/cluster/types.ts'
 import { NodeBadge } from '../chain/chain.tsx'
@@ -15,11 +15,11 @@ import { toast } from '../ui/toast.tsx'
 
 export interface NodeCardProps {
   readonly node: ClusterNode
-  /** Null: the node has not reported them. Undefined: they are being loaded. */
+  /** Null if the node has not reported them. Undefined while they are loading. */
   readonly facts: NodeFacts | null | undefined
   readonly drain: Drain | undefined
   readonly isAlone: boolean
-  /** Its disk is only a cache. */
+  /** Whether the node is stateless, so that its disk is only a cache. */
   readonly isStateless: boolean
 }
 
@@ -187,7 +187,8 @@ export function AddNodeDialog({ isAlone, onClose }: { readonly isAlone: boolean;
 function DrainProgress({ drain }: { readonly drain: Drain }) {
   const { node, state, leads, openSegments, segmentsToCopy, bytesToCopy, obstacles, removable } = drain
   const { run, isBusy, problem } = useAction()
-  // The cluster knows only what is left, so progress counts from the most that this page has seen.
+  // The cluster reports only the remaining work, so progress is measured against the highest value that this page has
+  // seen.
   const most = useRef(0)
   const left = openSegments + segmentsToCopy
   most.current = Math.max(most.current, left)

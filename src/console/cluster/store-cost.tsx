@@ -1,4 +1,4 @@
-/** What the object store costs; nothing in a cluster without one. */
+/** Shows the cost of the object store. Renders nothing for a cluster without one. */
 import type { StoreCost } from '../../server/http/cluster/types.ts'
 import { nodesText } from '../chain/words.ts'
 import { bytes, compact, duration } from '../core/format.ts'

@@ -1,4 +1,4 @@
-/** The client of `/api/v1`. Every failure is an `ApiProblem`, which says in words what happened. */
+/** The client for `/api/v1`. Every failure is an `ApiProblem` with a readable message. */
 import { type Query, queryText } from './router.ts'
 import { sessionToken } from './session.ts'
 import { Store } from './store.ts'
@@ -29,14 +29,14 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** How long the node may take to begin its response. */
   readonly timeoutMs?: number
-  /** In place of the session, to log in. */
+  /** An Authorization header to send instead of the session token, for logging in. */
   readonly authorization?: string
 }
 
-/** The time of the node's last response; null while it responds. */
+/** While the node is unreachable, the time of its last response. Null while it responds. */
 export const unreachableSinceMs = new Store<number | null>(null)
 let lastResponseMs: number | null = null
-/** Counts the responses that asked for a login. */
+/** Counts the LOGIN_REQUIRED responses. */
 export const loginsRequired = new Store(0)
 /** Counts the calls of `refresh`. */
 export const refreshes = new Store(0)
@@ -49,14 +49,17 @@ export function apiPath(segments: readonly (string | number)[], query: Query = {
   return `${segments.map(encodeSegment).join('/')}${queryText(query)}`
 }
 
-/** A browser resolves the segments `.` and `..` however they are encoded, so the API has an escape for these names. */
+/**
+ * A browser resolves the path segments `.` and `..` however they are encoded, so the API has its own escape for these
+ * names.
+ */
 const encodeSegment = (name: string | number) => encodeURIComponent(name).replace(/^\.\.?$/, '%FF$&')
 
 /** Relative to the page, so that it works behind a proxy's path prefix. */
 const apiUrl = (path: string): string => `api/v1/${path}`
 
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
-  // A node may hang in the middle of a response, which would end the polling.
+  // Limit the whole response, because a node that hangs in the middle of one would otherwise stop the polling.
   const limited = AbortSignal.any([AbortSignal.timeout(60_000), ...(signal ? [signal] : [])])
   return jsonOf<T>(await request(path, { signal: limited }), signal)
 }
@@ -108,7 +111,10 @@ const doubtMs = 2_000
 const probeMs = 4_000
 let isProbing = false
 
-/** A slow request may be waiting for other nodes. One that needs no work tells whether this node hangs. */
+/**
+ * Called when a request is slow, which may only mean that it waits for other nodes. A trivial request shows whether
+ * this node itself hangs.
+ */
 async function probe(): Promise<void> {
   if (isProbing || document.hidden || unreachableSinceMs.value !== null) return
   isProbing = true
@@ -137,7 +143,7 @@ async function jsonOf<T>(response: Response, signal: AbortSignal | undefined): P
 
 async function problemIn(response: Response, method: string): Promise<ApiProblem> {
   const body = await response.json().catch(() => null)
-  // A proxy responded in the node's place.
+  // Without an API error code, the response came from a proxy rather than the node.
   if (typeof body?.code !== 'string') {
     if (response.status >= 502) return unreachable(method)
     return new ApiProblem('FAILED', `the request failed with status ${response.status}`, '', response.status)

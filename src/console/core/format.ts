@@ -1,4 +1,6 @@
-/** Numbers and times as the console writes them. A value that is not known (null or undefined) is a dash, never zero. */
+/**
+ * Formats numbers and times for the console. An unknown value (null or undefined) is shown as a dash, never as zero.
+ */
 
 type Figure = number | null | undefined
 
@@ -13,13 +15,13 @@ const known =
   (value: Figure): string =>
     value == null || !Number.isFinite(value) ? unknown : format(value)
 
-/** 1,234,567 */
+/** Formats a count as `1,234,567`. */
 export const count = known(value => whole.format(value))
 
-/** 1.23M */
+/** Formats a number as `1.23M`. */
 export const compact = known(value => short.format(Math.abs(value) < 10 ? Math.round(value * 100) / 100 : value))
 
-/** 1.5 MiB */
+/** Formats a size as `1.5 MiB`. */
 export const bytes = known(value => {
   let scaled = value
   let unit = 0
@@ -27,16 +29,16 @@ export const bytes = known(value => {
   return `${Number(scaled.toFixed(unit === 0 || scaled >= 100 ? 0 : 1))} ${byteUnits[unit]}`
 })
 
-/** 1.2K/s */
+/** Formats a rate as `1.2K/s`. */
 export const rate = known(value => `${compact(value)}/s`)
 
-/** 1.5 MiB/s */
+/** Formats a byte rate as `1.5 MiB/s`. */
 export const byteRate = known(value => `${bytes(value)}/s`)
 
-/** 0.42 is 42% */
+/** Formats 0.42 as `42%`. */
 export const percent = known(value => `${Math.round(value * 100)}%`)
 
-/** Of milliseconds: 250 ms, 12 s, 3 min, 2 h 5 min, 7 d */
+/** Formats milliseconds as `250 ms`, `12 s`, `3 min`, `2 h 5 min` or `7 d`. */
 export const duration = known(ms => {
   if (ms === 0) return '0 s'
   if (ms < 999.5) return `${Math.round(ms)} ms`
@@ -53,7 +55,7 @@ function twoUnits(value: number, per: number, large: string, small: string): str
   return `${count(first)} ${large}${rest === 0 || first >= 10 ? '' : ` ${rest} ${small}`}`
 }
 
-/** 3 min ago; in 20 s */
+/** Formats a time relative to now, as `3 min ago` or `in 20 s`. */
 export function ago(atMs: Figure, nowMs = Date.now()): string {
   if (atMs == null) return unknown
   const distance = Math.abs(nowMs - atMs)
@@ -64,13 +66,16 @@ export function ago(atMs: Figure, nowMs = Date.now()): string {
 
 const padded = (value: number, length = 2) => String(value).padStart(length, '0')
 
-/** 14:03:09, in the browser's time zone */
+/** Formats a time as `14:03:09`, in the browser's time zone. */
 export const clockTime = known(ms => {
   const date = new Date(ms)
   return `${padded(date.getHours())}:${padded(date.getMinutes())}:${padded(date.getSeconds())}`
 })
 
-/** 2026-03-01 14:03:09, in the browser's time zone. A producer may set a timestamp that is no date; it stays a number. */
+/**
+ * Formats a time as `2026-03-01 14:03:09`, in the browser's time zone. A producer may set a timestamp that is not a
+ * valid date, which is shown as a number.
+ */
 export function dateTime(ms: Figure, { millis = false } = {}): string {
   if (ms == null) return unknown
   const date = new Date(ms)
@@ -79,14 +84,14 @@ export function dateTime(ms: Figure, { millis = false } = {}): string {
   return `${day} ${clockTime(ms)}${millis ? `.${padded(date.getMilliseconds(), 3)}` : ''}`
 }
 
-/** 1 topic; 1,200 topics */
+/** Formats a count with its noun, as `1 topic` or `1,200 topics`. */
 export const plural = (value: number, one: string, many = `${one}s`): string =>
   `${count(value)} ${value === 1 ? one : many}`
 
-/** The API's messages begin in lower case and have no full stop. */
+/** Capitalizes a message and adds a full stop, because the API's messages have neither. */
 export function sentence(text: string): string {
   if (text === '') return ''
-  // A name such as retention.ms keeps its spelling.
+  // A leading name such as `retention.ms` is not capitalized.
   const begun = /^[a-z]+[ ,:]/.test(text) ? text[0]!.toUpperCase() + text.slice(1) : text
   return /[.?!]$/.test(begun) ? begun : `${begun}.`
 }

@@ -1,4 +1,4 @@
-/** The console's icons, as strokes on a grid of 20 by 20. */
+/** The console's icons, as SVG stroke paths on a 20 by 20 grid. */
 
 const ring = 'M10 2.5a7.5 7.5 0 1 0 0 15a7.5 7.5 0 0 0 0-15z'
 

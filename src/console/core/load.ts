@@ -1,37 +1,43 @@
-/** Hooks that load data and run changes. Loading ends with the component, and pauses while the browser tab is hidden. */
+/**
+ * Hooks that load data and run changes. Loading stops when the component unmounts, and pauses while the browser tab is
+ * hidden.
+ */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { type ApiProblem, apiPath, get, problemOf, refresh, refreshes } from './api.ts'
 import type { Query } from './router.ts'
 
 export interface Loading<T> {
-  /** The last result; it stays while a later attempt fails for a passing reason. */
+  /** The last result. It is kept if a later attempt fails with a transient error. */
   readonly data: T | undefined
-  /** Of the last attempt. */
+  /** The error of the last attempt, or null if it succeeded. */
   readonly problem: ApiProblem | null
   readonly reload: () => void
 }
 
 export interface LoadOptions {
-  /** Loads again so long after each response. */
+  /** Polls: loads again this long after each response. */
   readonly everyMs?: number | undefined
-  /** Keeps showing the last result while that of a new key loads, as for a filter or a page. */
+  /** Keeps showing the previous result while the result for a new key loads, as when a filter or page changes. */
   readonly keep?: boolean
 }
 
 const retryMs = 2_000
 
-/** GETs a path below `/api/v1/`; null loads nothing. */
+/** GETs a path below `/api/v1/`. Loads nothing if `path` is null. */
 export function useApi<T>(path: string | null, options: LoadOptions = {}): Loading<T> {
   return useLoad(path, signal => get<T>(path!, signal), options)
 }
 
-/** GETs a path below `summaries/`. Polls accept recent figures of groups; the first load and that after a change get new ones. */
+/**
+ * GETs a path below `summaries/`. Polls accept recently cached group figures. The first load, and the load after a
+ * change, get fresh ones.
+ */
 export function useSummary<T>(segments: readonly string[], query: Query, options: LoadOptions): Loading<T> {
   const path = (recent: boolean) => apiPath(['summaries', ...segments], { ...query, recent })
   return useLoad(path(false), (signal, isPoll) => get<T>(path(isPoll), signal), options)
 }
 
-/** For data that takes several requests. It starts anew when `key` changes. */
+/** Loads data with a custom function, such as one that makes several requests. Restarts when `key` changes. */
 export function useLoad<T>(
   key: string | null,
   load: (signal: AbortSignal, isPoll: boolean) => Promise<T>,

@@ -1,16 +1,16 @@
 /**
- * The state of the console is in the URL's fragment: `#/topics/orders/records?q=late`. The server therefore has one page, links work
- * behind a proxy's path prefix, and what a user searches for stays out of access logs.
+ * The console's router. Its state is in the URL fragment: `#/topics/orders/records?q=late`. The server therefore serves
+ * a single page, links work behind a proxy's path prefix, and search terms stay out of access logs.
  */
 import { Store, useStore } from './store.ts'
 
 export interface Place {
-  /** Decoded. */
+  /** The path segments, URL-decoded. */
   readonly segments: readonly string[]
   readonly query: URLSearchParams
 }
 
-/** Null, undefined, false and '' leave a parameter out. */
+/** A parameter whose value is null, undefined, false or '' is left out. */
 export type Query = Readonly<Record<string, string | number | boolean | null | undefined>>
 export type Params = Readonly<Record<string, string>>
 
@@ -19,7 +19,7 @@ addEventListener('hashchange', () => place.set(parse(location.hash)))
 
 export const usePlace = (): Place => useStore(place)
 
-/** `href(['topics', name], { q: 'late' })`, for links and `navigate`. */
+/** Builds a URL fragment for links and `navigate`, as in `href(['topics', name], { q: 'late' })`. */
 export function href(segments: readonly (string | number)[], query: Query = {}): string {
   return `#/${segments.map(encodeURIComponent).join('/')}${queryText(query)}`
 }
@@ -28,31 +28,35 @@ export function navigate(target: string, { replace = false } = {}): void {
   try {
     history[replace ? 'replaceState' : 'pushState'](null, '', target)
   } catch {
-    // Safari limits how often the URL may change, and a held key exceeds that. The next change updates it.
+    // Safari limits how often the URL may change, and a held-down key exceeds that. The next navigation updates the
+    // URL.
   }
   place.set(parse(target))
 }
 
-/** Changes some parameters and keeps the others. Only with `push` does the Back button undo it. */
+/** Changes some query parameters and keeps the others. The Back button undoes the change only with `push`. */
 export function setQuery(changes: Query, { push = false } = {}): void {
   const { segments, query } = place.value
   navigate(href(segments, { ...Object.fromEntries(query), ...changes }), { replace: !push })
 }
 
-/** Like `useState`, but kept in the URL. The fallback is not written there. */
+/** Like `useState`, but the value is kept in the URL. A value equal to `fallback` is left out of the URL. */
 export function useParam(name: string, fallback = ''): [string, (value: string) => void] {
   const value = usePlace().query.get(name) ?? fallback
   return [value, next => setQuery({ [name]: next === fallback ? null : next })]
 }
 
-/** With its question mark, or empty. */
+/** Returns the query string with its leading `?`, or an empty string. */
 export function queryText(query: Query): string {
   const given = Object.entries(query).filter(([, value]) => value != null && value !== '' && value !== false)
   const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString()
   return text === '' ? '' : `?${text}`
 }
 
-/** Matches a pattern such as `/topics/:name/:tab?`; null if it does not fit. */
+/**
+ * Matches path segments against a pattern such as `/topics/:name/:tab?`. Returns the parameters, or null if it does not
+ * match.
+ */
 export function match(pattern: string, segments: readonly string[]): Params | null {
   const parts = pattern.split('/').filter(part => part !== '')
   if (segments.length > parts.length) return null

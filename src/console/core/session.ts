@@ -1,10 +1,10 @@
-/** Who uses the console, and whether that user may change anything. */
+/** The console's current user, and whether that user may make changes. */
 import { Store, useStore } from './store.ts'
 
 export interface Session {
-  /** Null without a login. */
+  /** Null if the user is not authenticated. */
   readonly user: string | null
-  /** Why nothing can be changed, as a sentence; null if changes are allowed. */
+  /** A sentence that says why changes are not allowed. Null if they are. */
   readonly readOnlyReason: string | null
 }
 
@@ -12,14 +12,14 @@ const session = new Store<Session>({ user: null, readOnlyReason: null })
 
 export const setSession = (value: Session): void => session.set(value)
 export const useSession = (): Session => useStore(session)
-/** Follows a noun, as in "no groups", where ACLs may hide some. */
+/** A suffix for phrases such as "no groups", which adds " that you may see" when ACLs may hide some. */
 export const useMaySee = (): string => (useSession().user === null ? '' : ' that you may see')
 
 const tokenKey = 'tidelog.session'
-/** Used where the browser blocks storage. */
+/** Holds the token if the browser blocks `localStorage`. */
 let unstoredToken: string | null = null
 
-/** What every request sends as its login; null without one. */
+/** The session token that every request sends. Null if the user is not logged in. */
 export function sessionToken(): string | null {
   try {
     return localStorage.getItem(tokenKey)
@@ -34,6 +34,6 @@ export function setSessionToken(token: string | null): void {
     if (token === null) localStorage.removeItem(tokenKey)
     else localStorage.setItem(tokenKey, token)
   } catch {
-    // The login lasts until the page is closed.
+    // Storage is blocked, so the session lasts only until the page is closed.
   }
 }

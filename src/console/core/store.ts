@@ -1,4 +1,4 @@
-/** A value outside the component tree that components can follow. */
+/** An observable value outside the component tree, to which components can subscribe. */
 import { useLayoutEffect, useState } from 'preact/hooks'
 
 export class Store<T> {

@@ -1,20 +1,23 @@
-/** What each subject (a folder beside this one) adds to the console. Subjects meet here instead of importing each other. */
+/**
+ * The registry of what each subject (a feature folder next to this one) adds to the console. Subjects register here
+ * instead of importing each other.
+ */
 import type { ComponentChildren, ComponentType } from 'preact'
 import type { IconName } from './icons.ts'
 import type { Params } from './router.ts'
 
 export interface Screen {
-  /** As `/topics/:name/:tab?`. The first screen that fits is shown. */
+  /** A pattern such as `/topics/:name/:tab?`. The first screen that matches is shown. */
   readonly path: string
   readonly component: ComponentType<{ readonly params: Params }>
 }
 
 export interface NavItem {
   readonly label: string
-  /** The first segment of its screens' paths; empty for the overview. */
+  /** The first path segment of the item's screens. Empty for the overview. */
   readonly segment: string
   readonly icon: IconName
-  /** Pressed after `g`. */
+  /** The keyboard shortcut, pressed after `g`. */
   readonly key: string
   readonly order: number
 }

@@ -1,4 +1,4 @@
-/** Dark or light: the system's choice, until the user makes another. */
+/** The dark or light theme. It follows the system until the user chooses the other one. */
 import { Store } from './store.ts'
 
 export type Theme = 'light' | 'dark'

@@ -1,10 +1,16 @@
-/** Finds the characters in users' text that would be invisible, or would change how their neighbours are shown. */
+/**
+ * Finds the characters in user-supplied text that would be invisible, or would change how adjacent characters are
+ * shown.
+ */
 
 export type Piece = string | { readonly mark: string; readonly codePoint: string }
 
-/** Controls, format characters (direction marks among them), line separators and unpaired surrogates. */
+/** Control characters, format characters (including direction marks), line separators and unpaired surrogates. */
 const hidden = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu
-/** Emoji and several scripts need joiners; between ASCII characters they only hide a difference. */
+/**
+ * Emoji and several scripts need zero-width joiners, so these are kept. Next to ASCII characters they would only hide a
+ * difference.
+ */
 const neededJoiner = /^\P{ASCII}[\u200c\u200d]\P{ASCII}$/u
 
 const names: Readonly<Record<string, string>> = {
@@ -46,7 +52,7 @@ export function piecesOf(text: string, multiline = false): Piece[] {
   return pieces
 }
 
-/** For places that take only a string: titles, labels and options. */
+/** Replaces hidden characters with visible marks, for places that take only a string: titles, labels and options. */
 export function visible(text: string): string {
   return piecesOf(text)
     .map(piece => (typeof piece === 'string' ? piece : `‹${piece.mark}›`))

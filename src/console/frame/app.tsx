@@ -1,4 +1,4 @@
-/** The frame around every screen: navigation, the banner for a lost node, and the choice of screen by URL. */
+/** The frame around every screen: navigation, the banner for an unreachable node, and the choice of screen by URL. */
 import { Fragment } from 'preact'
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Listeners } from '../../server/http/cluster/types.ts'
@@ -35,7 +35,7 @@ function Frame() {
   const [showsHelp, setShowsHelp] = useState(false)
   useShortcuts(() => setShowsHelp(true))
   const main = useRef<HTMLElement>(null)
-  // The first two segments name what is shown; a third is only one of its tabs.
+  // The first two path segments identify the screen. A third only selects one of its tabs.
   const shown = href(segments.slice(0, 2))
   const first = useRef<string | null>(shown)
   useLayoutEffect(() => {
@@ -98,7 +98,7 @@ function Sidebar({ onSkip, onHelp }: { readonly onSkip: () => void; readonly onH
 
 function ConnectionBanner() {
   const sinceMs = useStore(unreachableSinceMs)
-  // Asked while the node still responds.
+  // Load the other nodes' addresses in advance, while this node still responds.
   const others = useApi<Listeners>('listeners', { everyMs: 60_000 }).data?.otherNodes ?? []
   if (sinceMs === null) return null
   const retry = (

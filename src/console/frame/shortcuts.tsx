@@ -4,7 +4,7 @@ import { href, navigate } from '../core/router.ts'
 import { navItems } from '../core/subjects.ts'
 import { Dialog } from '../ui/dialog.tsx'
 
-/** How long after `g` the second key counts. */
+/** How long after `g` the second key of a shortcut is accepted. */
 const sequenceMs = 1_500
 
 export function useShortcuts(onHelp: () => void): void {

@@ -1,4 +1,4 @@
-/** Rates and lag of the last hour, of the cluster or of one topic. */
+/** Charts of the last hour's rates and lag, for the cluster or for one topic. */
 import type { History, Series } from '../../server/http/cluster/types.ts'
 import { nodesText } from '../chain/words.ts'
 import { apiPath } from '../core/api.ts'
@@ -14,7 +14,7 @@ export function TrafficCharts({ topic }: { readonly topic: string }) {
   return <Loaded from={useHistory(topic)}>{history => <Charts history={history} />}</Loaded>
 }
 
-/** A broker that has just started shows at least so many steps. */
+/** The minimum number of time steps in a chart, even if the broker has just started. */
 const stepsMin = 12
 
 export function Charts({ history }: { readonly history: History }) {

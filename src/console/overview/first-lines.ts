@@ -1,4 +1,7 @@
-/** Shell commands that send and read a first record through one listener. Secrets and files are left to variables of the shell. */
+/**
+ * Builds shell commands that produce and consume a first record through one listener. Secrets and file paths are left
+ * as shell variables.
+ */
 import type { ClientListener } from '../../server/http/cluster/types.ts'
 
 export type Tool = 'tidelog' | 'kcat'
@@ -8,12 +11,12 @@ export interface Client {
   /** The host by which the browser reached this node. */
   readonly pageHost: string
   readonly user: string | null
-  /** How the command line is called here. */
+  /** The command that runs tidelog's CLI in this installation. */
   readonly command: string
 }
 
 export interface FirstLines {
-  /** What the user must set first, with its meaning. */
+  /** The shell variables that the user must set first, each with its meaning. */
   readonly variables: readonly (readonly [name: string, meaning: string])[]
   readonly produce: string
   readonly consume: string
@@ -23,7 +26,7 @@ export const firstTopic = 'hello'
 
 const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
 
-/** Null for a listener that accepts only tokens. */
+/** Returns null for a listener that accepts only OAuth tokens. */
 export function firstLines(tool: Tool, { listener, pageHost, user, command }: Client): FirstLines | null {
   const { tls, clientCertificate, mechanisms, port } = listener
   const mechanism = passwordMechanisms.find(one => mechanisms.includes(one))
@@ -37,7 +40,7 @@ export function firstLines(tool: Tool, { listener, pageHost, user, command }: Cl
   if (tls || mechanism) settings.push(`security.protocol=${mechanism ? 'SASL_' : ''}${tls ? 'SSL' : 'PLAINTEXT'}`)
   if (mechanism) {
     settings.push(`sasl.mechanism=${mechanism}`)
-    // Any other name would need quoting, and differently for each tool.
+    // A user name with other characters would need quoting, which differs for each tool.
     if (user !== null && /^[\w.@-]+$/.test(user)) settings.push(`sasl.username=${user}`)
     else fromVariable('sasl.username', 'KAFKA_USER', 'your user name')
     fromVariable('sasl.password', 'KAFKA_PASSWORD', 'your password')

@@ -1,4 +1,4 @@
-/** Health in words: one sentence, then each problem and each note. */
+/** The health card: a one-sentence summary, then each problem and each note. */
 import type { ComponentChildren } from 'preact'
 import type { Finding, HealthStatus } from '../../server/http/cluster/types.ts'
 import { sentence } from '../core/format.ts'

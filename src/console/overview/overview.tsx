@@ -15,7 +15,7 @@ import { LaggingGroups } from './lagging.tsx'
 
 export function OverviewScreen() {
   const health = useApi<Health>('health', { everyMs: 3_000 })
-  // The steps stay after the first has created a topic.
+  // Keep showing the first-record steps after the first of them has created a topic.
   const wasEmpty = useRef(false)
   wasEmpty.current ||= health.data?.topics === 0
   return (
@@ -42,7 +42,8 @@ export function OverviewScreen() {
 function Traffic({ topics, partitions, nodes, problems }: Health) {
   const history = useHistory()
   const current = history.data?.current
-  // Only a controller notices that a node is down.
+  // Without a current controller the count of live nodes is stale, because only the controller detects that a node is
+  // down.
   const isStale = problems.some(({ code }) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND')
   const note = current === null && 'not reported by every node'
   return (

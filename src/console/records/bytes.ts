@@ -1,4 +1,4 @@
-/** Keys and values between the API's JSON, bytes, hex and files. */
+/** Converts keys and values between the API's JSON, bytes, hex and downloaded files. */
 import type { BytesPreview } from '../../io/record-scan.ts'
 import { ApiProblem, request } from '../core/api.ts'
 
@@ -10,7 +10,7 @@ export function bytesOf(preview: BytesPreview): Uint8Array {
 export const hexOf = (bytes: Uint8Array): string =>
   Array.from(bytes, byte => byte.toString(16).padStart(2, '0')).join(' ')
 
-/** As `hexdump -C` prints it. */
+/** Splits bytes into lines as `hexdump -C` prints them. */
 export function hexLines(bytes: Uint8Array): { readonly at: string; readonly hex: string; readonly text: string }[] {
   return Array.from({ length: Math.ceil(bytes.length / 16) }, (_, line) => {
     const some = bytes.subarray(line * 16, line * 16 + 16)
@@ -22,10 +22,16 @@ export function hexLines(bytes: Uint8Array): { readonly at: string; readonly hex
   })
 }
 
-/** A browser moves blobs to its disk when they get large, so the page holds no more than this. */
+/**
+ * Downloaded chunks are moved into a blob at this size. The browser keeps large blobs on disk, so the page holds no
+ * more than this in memory.
+ */
 const heldBytesMax = 8 << 20
 
-/** A plain link would not carry the login. Only a complete response becomes a file. */
+/**
+ * Downloads through `fetch`, because a plain link would not send the session token. Only a complete response is saved
+ * as a file.
+ */
 export async function download(
   path: string,
   fileName: string,

@@ -7,7 +7,7 @@ import { Checkbox, Input, SearchBox, Select } from '../ui/form.tsx'
 
 const typingMs = 350
 
-/** What the user types into a field reaches the URL after a pause, or with `commit`. */
+/** Debounces a field: the typed text reaches the URL after a pause, or at once on submit. */
 function useTyped(value: string, onCommit: (text: string) => void) {
   const [text, setText] = useState(value)
   const timer = useRef<ReturnType<typeof setTimeout>>(undefined)
@@ -70,7 +70,7 @@ export function FilterControls() {
   ] as const
   const setStart = (next: Start) => {
     const time = Math.floor(Date.now() / 1000) * 1000 - (order === 'oldest' ? 3_600_000 : 0)
-    // Backward from offset 0 there would be one record to see.
+    // Switch to oldest first, because reading backward from offset 0 would show only one record.
     const ofOffset = next === 'offset' && { offset: 0, order: 'oldest' }
     setFilter({ live: null, offset: null, time: next === 'time' && time, ...ofOffset })
   }

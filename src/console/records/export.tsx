@@ -1,4 +1,4 @@
-/** Downloads what the filter selects. */
+/** The dialog that exports the records selected by the filter. */
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { ExportFormat } from '../../io/record-scan.ts'
 import { type ApiProblem, apiPath, problemOf } from '../core/api.ts'

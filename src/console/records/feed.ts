@@ -1,6 +1,7 @@
 /**
- * The records on the screen: a window onto a topic that grows at either end. The node works on a page for a moment only, so filling
- * the window for a search takes many requests. Each reports progress, and a search is cancelled by sending no more.
+ * The records on the screen: a window onto a topic that can grow at either end. The node spends only a short time on
+ * each page request, so a search may need many requests to fill the window. Each response reports progress, and a
+ * search is cancelled by sending no more requests.
  */
 import type { PageGap, PageRecord, PageSide, RecordsPage } from '../../broker/gateway/browse/types.ts'
 import { type ApiProblem, apiPath, get, problemOf } from '../core/api.ts'
@@ -8,7 +9,7 @@ import { Store } from '../core/store.ts'
 import { type Direction, type Filter, orderOf } from './filter.ts'
 
 const pageRecords = 50
-/** Beyond it, the window loses pages at its other end. */
+/** Above this many rows, the window drops pages at the end that is not growing. */
 const rowsMax = 300
 const liveEveryMs = 1_000
 const liveRecordsMax = 100
@@ -29,7 +30,7 @@ export interface FeedState {
   readonly problem: ApiProblem | null
   readonly unavailable: RecordsPage['unavailable']
   readonly scanned: number
-  /** Records that the live view has passed over because they came too fast. */
+  /** The number of records that the live view has skipped because they arrived too fast. */
   readonly skipped: number
 }
 
@@ -43,7 +44,7 @@ export function sideOf({ chunks }: FeedState, direction: Direction): PageSide | 
 
 export class Feed {
   readonly state = new Store<FeedState>({ ...fresh, chunks: [] })
-  /** The live view stands still, as while the user reads a record. */
+  /** Pauses the live view, for example while the user reads a record. */
   isHeld = false
   readonly #filter: Filter
   #work = new AbortController()
@@ -53,7 +54,7 @@ export class Feed {
     this.#filter = filter
   }
 
-  /** Loads the first page anew. What is shown stays until it has come. */
+  /** Reloads the first page. The current records stay on screen until it arrives. */
   start(): void {
     this.#set(fresh)
     this.#run(this.#filter.direction, signal => this.#fill(this.#filter.direction, true, signal))
@@ -104,7 +105,10 @@ export class Feed {
     }, liveEveryMs)
   }
 
-  /** A search sees every new record. Without one, the newest matter, and what does not fit is passed over. */
+  /**
+   * Fetches new records for the live view. A search checks every new record. Without a search only the newest matter,
+   * and a backlog that does not fit is skipped.
+   */
   async #follow(signal: AbortSignal): Promise<void> {
     for (;;) {
       const page = await this.#get('newer', false, liveRecordsMax, signal)
@@ -129,7 +133,7 @@ export class Feed {
   #add(direction: Direction, page: RecordsPage, isFirst: boolean): void {
     const isOlder = direction === 'older'
     const { scanned, chunks: before } = this.state.value
-    // Here the end that grows is the last.
+    // Order the chunks so that the growing end comes last.
     const chunks = isFirst ? [] : isOlder ? [...before] : before.toReversed()
     const edge = chunks.at(-1)
     const records = isOlder ? page.records : page.records.toReversed()
@@ -154,7 +158,7 @@ const isPassing = ({ code, status }: ApiProblem) => code === 'UNREACHABLE' || st
 
 const quotaWaitMs = 2_000
 
-/** Waits while the user is over a quota, which a search of a large topic is likely to exhaust. */
+/** Fetches a page, and retries while the user is over a quota, which a search of a large topic is likely to exhaust. */
 export async function getPage(topic: string, query: Filter['selection'], signal: AbortSignal): Promise<RecordsPage> {
   for (;;) {
     try {

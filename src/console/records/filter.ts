@@ -1,4 +1,4 @@
-/** What the records tab shows, as it stands in the URL and as the API is asked for it. */
+/** The filter of the records tab: parsed from the URL, and converted to API parameters. */
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import { href, type Query } from '../core/router.ts'
 
@@ -10,7 +10,7 @@ export interface Filter {
   readonly selection: Query
   /** The offset or time of the first page, as parameters of the API. */
   readonly start: Query
-  /** In which the list reads downward. */
+  /** The direction in which the list runs from top to bottom. */
   readonly direction: Direction
   readonly isSearch: boolean
   readonly isLive: boolean
@@ -45,7 +45,7 @@ export function placeIn(id: string | null): RecordPlace | null {
   return found && { partition: Number(found[1]), offset: Number(found[2]) }
 }
 
-/** Opens the record at the top of its partition's list, with its neighbours a click away. */
+/** A link that opens the record at the top of its partition's list, so that its neighbours are a click away. */
 export function recordHref(topic: string, place: RecordPlace): string {
   return href(['topics', topic, 'records'], { partition: place.partition, offset: place.offset, record: idOf(place) })
 }

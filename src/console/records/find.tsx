@@ -1,4 +1,7 @@
-/** Finds a record by its text, in whatever topic: the screen, and a box for other screens that leads to it. */
+/**
+ * Search for a record by its text across all topics: the search screen, and a search box for other screens that leads
+ * to it.
+ */
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { percent, plural } from '../core/format.ts'
 import { href, navigate, type Query, usePlace } from '../core/router.ts'

@@ -1,4 +1,4 @@
-/** JSON as a tree that folds. It opens as far as fits a screen, and draws the rest when asked. */
+/** Shows JSON as a collapsible tree. It starts expanded as far as fits a screen, and renders the rest on demand. */
 import { useMemo, useState } from 'preact/hooks'
 import { count, plural } from '../core/format.ts'
 import { visible } from '../core/visible-text.ts'
@@ -19,7 +19,7 @@ export function JsonTree({ root, highlight }: { readonly root: JsonNode; readonl
   )
 }
 
-/** Level by level, so that the outer structure shows before the details. */
+/** Chooses the initially expanded nodes breadth-first, so that the outer structure shows before the details. */
 function openedAtFirst(root: JsonNode): ReadonlySet<JsonNode> {
   const opened = new Set<JsonNode>()
   let lines = 0

@@ -1,25 +1,28 @@
-/** Parses JSON for display. Unlike `JSON.parse`, it keeps the digits of numbers, and names in their order and however often they come. */
+/**
+ * Parses JSON for display. Unlike `JSON.parse`, it preserves the exact digits of numbers, the order of keys, and
+ * duplicate keys.
+ */
 
 export type JsonNode =
   | { readonly type: 'string' | 'number' | 'literal'; readonly text: string }
   | { readonly type: 'object' | 'array'; readonly members: JsonMember[] }
 
 export interface JsonMember {
-  /** Null in an array. */
+  /** Null for an array item. */
   readonly name: string | null
   readonly node: JsonNode
 }
 
-/** The tree is drawn by recursion. */
+/** The depth is limited because the tree is rendered recursively. */
 const depthMax = 200
 
-/** Null unless the text is an object or an array. */
+/** Returns null unless the text is a JSON object or array. */
 export function parseJson(text: string): JsonNode | null {
   if (!/^\s*[[{]/.test(text) || !isJson(text)) return null
   const top: JsonNode = { type: 'array', members: [] }
   const open = [top]
   let name: string | null = null
-  // The text is valid, so the tokens need no checks, and commas and colons say nothing new.
+  // The text is valid JSON, so the tokens need no checks, and commas and colons can be skipped.
   for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[^\s,:[\]{}]+/g)) {
     const parent = open.at(-1) as typeof top
     if (token === '}' || token === ']') open.pop()

@@ -1,4 +1,4 @@
-/** Records as rows. A row opens in place, or leads to the record in its topic. */
+/** Shows records as table rows. A row expands in place, or links to the record in its topic. */
 import type { ComponentChildren } from 'preact'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-scan.ts'
@@ -15,7 +15,10 @@ export interface RecordListProps {
   readonly label: string
   readonly records: readonly PageRecord[]
   readonly onOpen: (record: PageRecord) => void
-  /** Null for a row that is closed. Left out where opening a record leaves the screen. */
+  /**
+   * Renders an expanded row's details, and returns null for a collapsed row. Absent if opening a record navigates to
+   * another screen.
+   */
   readonly detail?: (record: PageRecord) => ComponentChildren
   readonly openId?: string | null
 }
@@ -113,7 +116,7 @@ const matchIn = ({ match }: PageRecord, field: SearchField) => (match?.field ===
 
 const rowCharsMax = 300
 
-/** Indentation would fill the row of a JSON value. */
+/** Removes the line breaks and indentation of pretty-printed JSON, which would otherwise fill the row. */
 const oneLine = (text: string) => text.replace(/(?<=[{[,])\r?\n\s*|\r?\n\s*(?=[}\]])/g, ' ')
 
 function Preview({ content, match }: { readonly content: BytesPreview | null; readonly match: SearchMatch | null }) {
@@ -124,7 +127,7 @@ function Preview({ content, match }: { readonly content: BytesPreview | null; re
   return <span class="text clip mono muted">{hexOf(bytesOf(content).subarray(0, rowCharsMax / 3))}</span>
 }
 
-/** In JSON the names recede, so that the eye finds what differs from row to row. */
+/** Dims JSON keys, so that the values, which differ from row to row, stand out. */
 function Line({ text }: { readonly text: string }) {
   if (!/^[[{]/.test(text)) return <Text value={text} mono clip max={rowCharsMax} />
   const parts = text.slice(0, rowCharsMax).split(/([[\]{},]+ ?"[^"\\]*":)/)

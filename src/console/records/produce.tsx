@@ -59,7 +59,7 @@ function useOneRecord(topic: string, partition: number | undefined, partitionInp
     }
     const { records } = await send(topic, [record]).catch(error => {
       const { code, message, hint, status } = problemOf(error)
-      // The route also serves queues, and its hints point to their page.
+      // Drop hints that point to the docs: the route also serves queues, and those hints refer to the page on queues.
       throw new ApiProblem(code, message, hint.includes('docs/') ? '' : hint, status)
     })
     const [place] = records
@@ -119,7 +119,7 @@ function useOneRecord(topic: string, partition: number | undefined, partitionInp
   return { fields, action: 'Produce', onSubmit }
 }
 
-/** The page holds the file several times over. */
+/** Limited because the page holds several copies of the file in memory. */
 const fileBytesMax = 64 << 20
 const formats = [
   ['lines', 'Each line is a value'],
@@ -137,7 +137,7 @@ function useFile(topic: string, partition: number | undefined, partitionInput: C
     () => (content instanceof Uint8Array ? readRecordFile(content, chosen) : null),
     [content, chosen],
   )
-  /** The records that the node has confirmed. A second attempt leaves them out. */
+  /** The records that the node has acknowledged. A second attempt skips them. */
   const written = useMemo(() => new Set<FileRecord>(), [file])
   const [progress, setProgress] = useState<number | null>(null)
   const closed = useMemo(() => new AbortController(), [])
@@ -247,13 +247,13 @@ function shown(value: JsonBytes): string {
   return typeof value === 'string' ? value : `(${bytes(Math.floor((value.base64.replace(/=/g, '').length * 3) / 4))})`
 }
 
-/** The API's limit. */
+/** The API's limit on a request body. */
 const bodyBytesMax = 8 << 20
 /** Far below the API's limits for records and JSON values. */
 const requestCharsMax = 500_000
 const requestRecordsMax = 5_000
 
-/** Throws before anything is sent if a record fits no request. */
+/** Splits the records into requests. Throws before anything is sent if a record is too large for any request. */
 function requestsOf(records: readonly FileRecord[]): FileRecord[][] {
   const requests: FileRecord[][] = []
   let chars = 0
@@ -271,7 +271,10 @@ function requestsOf(records: readonly FileRecord[]): FileRecord[][] {
   return requests
 }
 
-/** Notes the records that the failed request has written, and says where the file stands. */
+/**
+ * Adds the records that the failed request did write to `written`, and returns an error that says how much of the file
+ * was produced.
+ */
 function failure(problem: ApiProblem, sent: readonly FileRecord[], written: Set<FileRecord>, total: number) {
   const places = (problem.body as Partial<Produced> | null)?.records ?? []
   for (const [index, place] of places.entries()) if (place !== null) written.add(sent[index] as FileRecord)

@@ -1,14 +1,14 @@
 /**
- * Turns a file into records to produce. The whole file is checked before any record is sent. However an editor saved the text (byte
- * order mark, CR LF, UTF-16), the records are the same.
+ * Turns a file into records to produce. The whole file is validated before any record is sent. The records are the same
+ * however an editor saved the text (byte order mark, CR LF, UTF-16).
  */
 import type { JsonBytes } from '../../wire/json-bytes.ts'
 
-/** `lines`: each is a value. `records`: JSON lines as an export has them. `whole`: the file is one value. */
+/** `lines`: each line is a value. `records`: JSON lines in the export format. `whole`: the whole file is one value. */
 export type FileFormat = 'lines' | 'records' | 'whole'
 
 export interface FileRecord {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number
   readonly key: JsonBytes
   readonly value: JsonBytes
@@ -20,18 +20,18 @@ export interface FileRecord {
 export interface RecordFile {
   readonly format: FileFormat
   readonly records: readonly FileRecord[]
-  /** What the user should know before producing, as sentences. */
+  /** Warnings to show the user before producing. */
   readonly notes: readonly string[]
-  /** Why the file cannot be produced in this format; there are no records then. */
+  /** Why the file cannot be produced in this format. If set, `records` is empty. */
   readonly problem: string | null
 }
 
 class FileProblem extends Error {}
 
-/** Enough for a first record that a tool has spread over lines. */
+/** How many lines are used to detect the format. Enough for a first record that a tool has pretty-printed. */
 const headLines = 12
 
-/** Without a format, the first lines decide between lines and records. */
+/** If no format is chosen, the first lines decide between `lines` and `records`. */
 export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): RecordFile {
   let format = chosen ?? 'lines'
   try {
@@ -62,7 +62,7 @@ const saveAsUtf8 = 'Save it as UTF-8, or produce the whole file as one value.'
 function textOf(bytes: Uint8Array): string {
   const head = String.fromCharCode(...bytes.subarray(0, 4))
   if (/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/.test(head)) throw new FileProblem(`The file is UTF-32. ${saveAsUtf8}`)
-  // Without a mark, UTF-16 shows by the zero in one half of its first characters.
+  // Without a byte order mark, UTF-16 is recognized by a zero byte in each of the first characters.
   const isLittle = /^(?:\xff\xfe|[^\0]\0[^\0]\0|[^\0]\0$)/.test(head)
   const encoding = isLittle ? 'utf-16le' : /^(?:\xfe\xff|\0[^\0]\0[^\0]|\0[^\0]$)/.test(head) ? 'utf-16be' : 'utf-8'
   let text: string
@@ -94,7 +94,7 @@ interface Lines {
 function linesOf(text: string): Lines {
   // DOS ends a file with Ctrl-Z. A lone CR ends lines only in a file that has no LF.
   const all = (text.endsWith('\x1a') ? text.slice(0, -1) : text).split(text.includes('\n') ? '\n' : '\r')
-  // Files that were joined have a byte order mark in the middle.
+  // Concatenated files may have a byte order mark in the middle.
   const lines = all.map((one, index) => ({ line: index + 1, text: one.replace(/^\ufeff+|\r{1,2}$/g, '') }))
   const filled = lines.filter(one => one.text.trim() !== '')
   return { filled, blank: (filled.at(-1)?.line ?? 0) - filled.length }
@@ -128,7 +128,10 @@ const fieldNames = [
   ...['topic', 'offset', 'transaction', 'end', 'problem'],
 ]
 
-/** By its text alone, so that an export that was edited or wrapped in an array gets a message and does not become values. */
+/**
+ * Detects an export from its text without parsing it. An export that was edited or wrapped in an array thus gets an
+ * error, and is not produced as plain values.
+ */
 const isExported = (line: string) =>
   ['topic', 'partition', 'offset'].every(name => line.includes(`"${name}"`)) &&
   /"(?:value|valueBase64|problem)"/.test(line)
@@ -205,7 +208,10 @@ function headersIn(headers: unknown, wrong: Wrong): FileRecord['headers'] {
   })
 }
 
-/** False for none; an export has -1 for a record without a time. */
+/**
+ * Returns false if the field is absent or negative: an export has -1 for a record without a timestamp. Throws if it is
+ * not an integer.
+ */
 function wholeNumberIn(value: unknown, name: string, wrong: Wrong): boolean {
   if (value !== undefined && value !== null && !Number.isSafeInteger(value))
     throw wrong(`has a ${name} that is not a whole number`)

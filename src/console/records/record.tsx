@@ -1,4 +1,6 @@
-/** One record in full: its value and key as a tree, as text or as a hex dump, its headers, and where it lies. */
+/**
+ * Shows one record in full: its value and key (as a tree, text or hex dump), its headers, its partition and its offset.
+ */
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
@@ -146,7 +148,10 @@ interface ContentProps {
 
 type View = 'Tree' | 'Text' | 'Hex'
 
-/** Formats such as Protobuf and Avro are often valid UTF-8 by chance. */
+/**
+ * Treats text with many control characters as binary, because formats such as Protobuf and Avro are often valid UTF-8
+ * by accident.
+ */
 const looksBinary = (text: string) =>
   (text.slice(0, 200).match(/[^\P{Cc}\t\n\r]/gu)?.length ?? 0) > text.slice(0, 200).length / 5
 

@@ -1,6 +1,6 @@
 /**
- * A search across topics. The topics take turns, one page each, so the newest records of all are searched before the old ones of any.
- * A topic is left when it has given a few matches; its own tab has the rest.
+ * Searches all topics round-robin, one page at a time, so that the newest records of every topic are searched before
+ * the old records of any. A topic is finished once it has a few matches. Its own records tab shows the rest.
  */
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import { type ApiProblem, get, problemOf } from '../core/api.ts'
@@ -9,22 +9,22 @@ import { Store } from '../core/store.ts'
 import { getPage } from './feed.ts'
 
 const matchesPerTopic = 5
-/** The search pauses when so many more topics have matches. */
+/** The search pauses after this many more topics have matches. */
 const topicsShownAtOnce = 20
 
 export interface TopicSearch {
   readonly name: string
   readonly records: readonly PageRecord[]
   readonly cursor: string | null
-  /** Offsets that have not been searched. */
+  /** The number of offsets that have not been searched yet. */
   readonly left: number
   readonly isOver: boolean
-  /** Why not all of it could be searched. */
+  /** Why part of the topic could not be searched, or null. */
   readonly problem: string | null
 }
 
 export interface SearchState {
-  /** Null until they are listed. */
+  /** Null until the topics have been listed. */
   readonly topics: readonly TopicSearch[] | null
   readonly scanned: number
   readonly isRunning: boolean
@@ -45,7 +45,7 @@ export class SearchAll {
     this.#search = search
   }
 
-  /** Also continues after `stop`. */
+  /** Starts the search, or resumes it after `stop`. */
   async run(): Promise<void> {
     this.#work.abort()
     this.#work = new AbortController()
@@ -103,7 +103,10 @@ export class SearchAll {
   }
 }
 
-/** Those that seem empty come last. They are searched too: the count is old if a leader did not respond. */
+/**
+ * Topics that seem empty come last. They are still searched, because the record count is stale if a leader did not
+ * respond.
+ */
 async function listTopics(signal: AbortSignal): Promise<TopicSearch[]> {
   const all: TopicList['topics'][number][] = []
   for (let after: string | null = ''; after !== null; ) {

@@ -1,4 +1,4 @@
-/** The records of a topic: a list that pages both ways, searches and follows the end. */
+/** The records tab of a topic: a list that pages in both directions, searches, and follows new records. */
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import { refreshes } from '../core/api.ts'

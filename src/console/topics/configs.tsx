@@ -1,6 +1,7 @@
 /**
- * A topic's configs, with source and help. Edits are collected, and applied after their difference was shown. Each remembers the value
- * that it was made from: if another user changes that meanwhile, the node refuses the edit until this user has seen the new value.
+ * The configs tab of a topic, with each config's source and help text. Edits are collected, and applied after the user
+ * has reviewed the difference. Each edit carries the value that it replaces. If another user changes that value
+ * meanwhile, the node refuses the edit until this user has seen the new value.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ConfigChange, ShownConfig, TopicConfigs } from '../../broker/gateway/admin/types.ts'
@@ -218,7 +219,7 @@ function Value({ name, value }: { readonly name: string; readonly value: string 
   )
 }
 
-/** 604800000 is "7 d". */
+/** A readable form of a duration or size config, such as "7 d" for 604800000. Null for other configs. */
 function inWords(name: string, value: string): string | null {
   const format = /\.ms$/.test(name) ? duration : /\.bytes$/.test(name) ? bytes : null
   const number = /^-?\d+$/.test(value) ? Number(value) : null

@@ -1,4 +1,4 @@
-/** The dialog that creates a topic. What is left empty takes the broker's default. */
+/** The dialog that creates a topic. Fields that are left empty take the broker's default. */
 import { useState } from 'preact/hooks'
 import { post } from '../core/api.ts'
 import { href, navigate } from '../core/router.ts'
@@ -8,7 +8,7 @@ import { toast } from '../ui/toast.tsx'
 
 const dayMs = 86_400_000
 
-/** Each choice is the configs that it stands for. */
+/** The value of each choice is the config lines that it sets. */
 const cleanups = [
   ['', "The broker's default"],
   [`cleanup.policy=delete\nretention.ms=${dayMs}`, 'Keep records for 1 day'],
@@ -96,7 +96,7 @@ export function CreateTopicDialog({ hasStore, onClose }: { readonly hasStore: bo
   )
 }
 
-/** A later line replaces an earlier one of the same name. */
+/** Parses `name=value` lines. A later line overrides an earlier one with the same name. */
 function configsIn(text: string): Record<string, string> {
   const lines = text.split('\n').filter(line => line.trim() !== '')
   return Object.fromEntries(

@@ -34,9 +34,9 @@ export function ResetDialog({ group, onClose }: GroupDialogProps) {
   const [topic, setTopic] = useState(topics.length === 1 ? (topics[0]?.topic ?? '') : '')
   const { query, choice, fields } = useTarget('Where to', resetTargets, topic !== '')
   const path = query && apiPath(['groups', id, 'reset'], { ...query, topic })
-  // Members commit until they leave, so the preview is made anew then.
+  // Active members keep committing, so the preview is reloaded once they have all left.
   const preview = useLoad(path && `${members.length > 0} ${path}`, signal => get<ResetPreview>(path as string, signal))
-  // A queue that is reset to its own start still forgets which later jobs were finished.
+  // For a queue, a reset to the same start offset is a change too: it forgets which later jobs were finished.
   const moves = preview.data?.moves.filter(({ from, to }) => type === 'share' || from !== to) ?? []
   const reset = async () => {
     await post(apiPath(['groups', id, 'reset']), { moves }).catch(error => {

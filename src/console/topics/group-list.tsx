@@ -128,7 +128,7 @@ function Groups(props: { noun: string; columns: readonly Column<Row>[]; query: Q
 
 const stateTones: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'neutral', Dead: 'neutral' }
 
-/** Kafka's `PreparingRebalance` is "preparing rebalance". */
+/** Shows a group state in plain words: `PreparingRebalance` becomes "preparing rebalance". */
 export function State({ state }: { readonly state: string }) {
   return (
     <Badge tone={stateTones[state] ?? 'warning'} dot>

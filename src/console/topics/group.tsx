@@ -1,4 +1,4 @@
-/** The page of a group or queue: its positions drawn on the logs, its members, and a queue's jobs. */
+/** The page of a group or queue: its offsets drawn on the partitions' logs, its members, and a queue's jobs. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import type { GroupDetails, Member, Position, TopicPositions } from '../../broker/gateway/admin/types.ts'
@@ -78,7 +78,7 @@ export function GroupPage({ params }: { readonly params: Params }) {
 }
 
 function Badges({ group: { type, state, members } }: Shown) {
-  // Most workers of a queue are not members, so "empty" would mislead.
+  // Hide the state of a queue without members. Most workers are not group members, so "empty" would mislead.
   return (
     <>
       {(type !== 'share' || members.length > 0) && <State state={state} />}
@@ -226,7 +226,7 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
   )
 }
 
-/** Links to the record that the group gets next. */
+/** Shows the offset as a link to the record that the group will consume next. */
 function Offset({ topic, of: { partition, offset, start, end } }: { readonly topic: string; readonly of: Position }) {
   if (offset === null || start === null || end === null || offset >= end) return <Figure value={offset} />
   return (
@@ -294,7 +294,7 @@ function Assignment({ of: { assignment } }: { readonly of: Member }) {
   )
 }
 
-/** 0–2, 5 */
+/** Formats partition numbers as ranges, such as `0–2, 5`. */
 function rangesOf(partitions: readonly number[]): string {
   const all = new Set(partitions)
   const firsts = [...all].filter(index => !all.has(index - 1)).sort((a, b) => a - b)

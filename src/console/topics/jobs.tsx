@@ -1,4 +1,4 @@
-/** The jobs of a queue: how many are in each state, and the dead ones with their retry. */
+/** The jobs of a queue: the count in each state, the list of dead jobs, and the dialog that retries them. */
 import { useState } from 'preact/hooks'
 import type { DeadJob, DeadJobs, Excerpt, GroupDetails, JobCounts } from '../../broker/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
@@ -152,7 +152,7 @@ const deadColumns: readonly Column<DeadJob>[] = [
   },
 ]
 
-/** Letters have Kafka's sentences. */
+/** Shortens the cause of a dead letter, which is stored in Kafka's wording. */
 const causeOf = (reason: string) =>
   /rejected by client/.test(reason) ? 'rejected' : /delivery count exceeded/.test(reason) ? 'out of attempts' : reason
 
@@ -191,7 +191,7 @@ function JobDetails({ job, letters }: { readonly job: DeadJob; readonly letters:
   )
 }
 
-/** Millions of letters take minutes. */
+/** Retrying millions of dead letters takes minutes. */
 const retryMsMax = 3_600_000
 
 function RetryDialog({ id, onClose }: { readonly id: string; readonly onClose: () => void }) {

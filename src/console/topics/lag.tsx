@@ -1,10 +1,10 @@
-/** How far a group is behind, in figures and drawn on a partition's log. */
+/** Shows a group's lag, as numbers and as a bar on a partition's log. */
 import type { Lag } from '../../broker/gateway/admin/types.ts'
 import { count, duration, unknown } from '../core/format.ts'
 import type { Tone } from '../ui/badge.tsx'
 import { classes } from '../ui/text.tsx'
 
-/** A busy group always has some lag. It stands out when its oldest record has waited this long. */
+/** A busy group always has some lag, so lag is highlighted only when the oldest unread record has waited this long. */
 const lateSeconds = 60
 
 export const lagTone = ({ lagSeconds }: Lag): Tone | undefined =>
@@ -12,7 +12,7 @@ export const lagTone = ({ lagSeconds }: Lag): Tone | undefined =>
 
 export const behind = ({ lagSeconds }: Lag): string => duration(lagSeconds === null ? null : lagSeconds * 1000)
 
-/** Zero and unknown recede, so that the eye finds the other figures of a column. */
+/** Dims zero and unknown values, so that the other numbers of a column stand out. */
 export function Figure(props: {
   readonly value: number | null | undefined
   readonly as?: (value: number) => string
@@ -23,7 +23,7 @@ export function Figure(props: {
   return <span class={value === 0 ? 'muted' : tone && `toned tone-${tone}`}>{as(value)}</span>
 }
 
-/** A dash would say that it is not known. */
+/** Shows "none", because a dash would mean that the value is unknown. */
 export const None = () => <span class="muted">none</span>
 
 export const LagRecords = ({ of }: { readonly of: Lag }) => <Figure value={of.lag} tone={lagTone(of)} />
@@ -35,11 +35,11 @@ export interface LogBarProps {
   readonly start: number | null
   readonly end: number | null
   readonly offset: number | null
-  /** The records of the longest log beside it, which fills the width. */
+  /** The record count of the longest log in the same table. That log's bar fills the full width. */
   readonly longest: number
-  /** What the part before the offset stands for. */
+  /** What the part of the bar before `offset` represents. */
   readonly before?: 'read' | 'deleted'
-  /** A second mark. */
+  /** A second offset to mark, such as the position before a reset. */
   readonly former?: number | null
 }
 

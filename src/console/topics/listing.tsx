@@ -1,4 +1,4 @@
-/** Lists that the node filters, sorts and pages. Filter, order and page are in the URL. */
+/** Lists that the node filters, sorts and pages. The filter, sort order and page are kept in the URL. */
 import { count } from '../core/format.ts'
 import { type Loading, useSummary } from '../core/load.ts'
 import { type Query, setQuery, usePlace } from '../core/router.ts'
@@ -8,7 +8,7 @@ import { type Column, Pager } from '../ui/table.tsx'
 export const everyMs = 5_000
 const pageSize = 50
 
-/** Makes a column sortable, and leaves the rows in the order that the node gave them. */
+/** A `sortBy` that makes a column sortable but keeps the rows in the order in which the node returned them. */
 export const sortedByNode = () => 0
 
 export function usePage(): { readonly skip: number; readonly limit: number } {

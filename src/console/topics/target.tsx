@@ -1,4 +1,4 @@
-/** The fields that choose a place in each partition's log, for a trim and for a reset. */
+/** The form fields that choose a position in each partition's log, for a trim or an offset reset. */
 import { useState } from 'preact/hooks'
 import type { Target } from '../../broker/gateway/admin/types.ts'
 import type { Query } from '../core/router.ts'

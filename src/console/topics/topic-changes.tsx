@@ -1,4 +1,7 @@
-/** The dialogs that grow, trim and delete a topic. Each sends the topic's id, so that it cannot change a later topic of that name. */
+/**
+ * The dialogs that add partitions to, trim and delete a topic. Each sends the topic's id, so that it cannot affect a
+ * recreated topic with the same name.
+ */
 import { useState } from 'preact/hooks'
 import type { TopicDetails, TrimPreview } from '../../broker/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'

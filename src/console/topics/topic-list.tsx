@@ -17,7 +17,10 @@ import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 
 export const isUnwritten = ({ lastWriteMs, records }: TopicSummary) => lastWriteMs === null && records === 0
 
-/** The node counts offsets, and compaction leaves most of them without a record. */
+/**
+ * Shows a compacted topic's count as an upper bound: the node counts offsets, and after compaction most of them have no
+ * record.
+ */
 export const recordCount = ({ records, compacted }: TopicSize, as: (value: number | null) => string) =>
   `${compacted && records ? '≤ ' : ''}${as(records)}`
 

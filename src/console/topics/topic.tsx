@@ -1,4 +1,4 @@
-/** The page of a topic: its figures, its changes, and its tabs, some of which other subjects add. */
+/** The page of a topic: its statistics, its action buttons, and its tabs, some of which other subjects add. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TopicDetails } from '../../broker/gateway/admin/types.ts'
@@ -96,7 +96,7 @@ function Figures({ topic }: { readonly topic: TopicDetails }) {
 }
 
 function Changes({ topic }: { readonly topic: TopicDetails }) {
-  // A dialog keeps the topic that it was opened for, also if another of that name takes its place.
+  // A dialog keeps the topic that it was opened for, even if the topic is recreated under the same name.
   const [open, setOpen] = useState<{ Dialog: ComponentType<TopicDialogProps>; topic: TopicDetails } | null>(null)
   const opens = (Dialog: ComponentType<TopicDialogProps>) => () => setOpen({ Dialog, topic })
   const { may, trimmable } = topic

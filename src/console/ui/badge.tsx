@@ -1,4 +1,4 @@
-/** Small marks of state: badges, nodes in their colours, and meters. */
+/** Small status indicators: badges, node chips in each node's colour, and meters. */
 import type { ComponentChildren } from 'preact'
 import { unknown } from '../core/format.ts'
 import { classes } from './text.tsx'
@@ -22,10 +22,10 @@ export function Badge({ tone = 'neutral', dot = false, title, children }: BadgeP
 
 const nodeColors = 8
 
-/** A CSS colour. Text on it takes `var(--on-node)`. Colours repeat, so the node's number must be shown too. */
+/** A node's CSS colour. Text on it should use `var(--on-node)`. Colours repeat, so the node id must be shown too. */
 export const nodeColor = (id: number): string => `var(--node-${((id + nodeColors - 1) % nodeColors) + 1})`
 
-/** A node's number on its colour; hollow for a node that is down or behind. */
+/** A node id on the node's colour. It is drawn hollow for a node that is down or behind. */
 export function NodeChip({ id, hollow = false }: { readonly id: number | null; readonly hollow?: boolean }) {
   if (id === null || id < 0) return <span class="muted">{unknown}</span>
   return (
@@ -39,7 +39,7 @@ export function NodeChip({ id, hollow = false }: { readonly id: number | null; r
 export interface MeterProps {
   /** From 0 to 1. */
   readonly value: number
-  /** What it shows, in words, with the figures. */
+  /** A text description of the meter, including its numbers. */
   readonly label: string
   readonly tone?: Tone
 }

@@ -1,4 +1,4 @@
-/** Buttons, and text to copy. */
+/** Buttons, and code blocks with a copy button. */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { IconName } from '../core/icons.ts'
@@ -10,14 +10,14 @@ export interface ButtonProps {
   readonly children?: ComponentChildren
   readonly kind?: 'plain' | 'primary' | 'danger' | 'quiet'
   readonly icon?: IconName
-  /** The name of a button that shows only an icon, or a fuller name than its text. */
+  /** The accessible name of an icon-only button, or a fuller name than the button's text. */
   readonly label?: string
   readonly small?: boolean
-  /** It leads to a change, so it is disabled, with the reason, in a read-only console. */
+  /** Marks a button that leads to a change. In a read-only console it is disabled, and its tooltip gives the reason. */
   readonly changes?: boolean
   readonly disabled?: boolean
   readonly busy?: boolean
-  /** For a button that switches something on and off. */
+  /** The state of a toggle button. */
   readonly pressed?: boolean
   readonly submit?: boolean
   readonly onClick?: (event: MouseEvent) => void
@@ -32,7 +32,7 @@ export function Button(props: ButtonProps) {
       type={submit ? 'submit' : 'button'}
       class={classes('button', kind, small && 'small', children === undefined && 'square')}
       disabled={disabled || refusal !== null}
-      // A disabled button would lose the focus.
+      // Use `aria-disabled` while busy, because a really disabled button would lose the focus.
       aria-disabled={busy || undefined}
       aria-label={label}
       aria-pressed={pressed}
@@ -73,7 +73,7 @@ export function CopyButton({ text, label = 'Copy', children }: CopyButtonProps) 
   )
 }
 
-/** Browsers offer `navigator.clipboard` only over TLS and on localhost. */
+/** Falls back to `execCommand`, because browsers offer `navigator.clipboard` only over TLS and on localhost. */
 async function copy(text: string): Promise<boolean> {
   try {
     await navigator.clipboard.writeText(text)

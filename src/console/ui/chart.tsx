@@ -1,28 +1,28 @@
-/** A chart of figures over time. It also says in words what it shows. */
+/** A time series chart, with a text summary for screen readers. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { byteRate, bytes, clockTime, compact } from '../core/format.ts'
 import { useStore } from '../core/store.ts'
 import { theme } from '../core/theme.ts'
 
-/** Null is a value that is not known, and leaves a gap. */
+/** Null is an unknown value, and leaves a gap in the line. */
 type Values = readonly (number | null)[]
 
 export interface Series {
   readonly label: string
   readonly values: Values
-  /** Any CSS colour, as `nodeColor(2)`. */
+  /** Any CSS colour, such as `nodeColor(2)`. */
   readonly color?: string
 }
 
 export interface ChartProps {
   readonly label: string
-  /** Ascending, one for each value. */
+  /** The time of each value, in ascending order. */
   readonly timesMs: readonly number[]
   readonly series: readonly Series[]
   readonly format?: (value: number | null) => string
   readonly height?: number
-  /** Times whose values are incomplete. Say so beside the chart. */
+  /** Time ranges to shade because their values are incomplete. The caller should explain that next to the chart. */
   readonly shaded?: readonly { readonly fromMs: number; readonly toMs: number }[]
 }
 
@@ -84,7 +84,7 @@ function optionsOf(
   isOfBytes: boolean,
   onPoint: (index: number | null) => void,
 ): Omit<uPlot.Options, 'width' | 'height'> {
-  // A canvas knows no CSS variables.
+  // Resolves a colour through the DOM, because a canvas does not support CSS variables.
   const resolved = (color: string) => {
     parent.style.color = color
     return getComputedStyle(parent).color
@@ -130,7 +130,7 @@ function optionsOf(
   }
 }
 
-/** A value between two gaps has no line, so it gets a point. */
+/** Finds values between two gaps. They have no line, so they are drawn as points. */
 function isolated({ data }: uPlot, series: number): number[] | null {
   const values = [...(data[series] ?? [])]
   const found = values.flatMap((value, i) => (value != null && values[i - 1] == null && values[i + 1] == null ? i : []))
@@ -148,7 +148,10 @@ function shade(plot: uPlot, times: NonNullable<ChartProps['shaded']>): void {
   ctx.restore()
 }
 
-/** At most five round values from zero, the last of which is at least `max`. Bytes are round in KiB, MiB and so on. */
+/**
+ * Returns at most five round axis values from zero, the last of which is at least `max`. Byte values are round in KiB,
+ * MiB and so on.
+ */
 function ticksUpTo(max: number, isOfBytes: boolean): number[] {
   const top = max > 0 ? max : 1
   const unit = isOfBytes ? 1024 ** Math.max(Math.floor(Math.log2(top) / 10), 0) : 1

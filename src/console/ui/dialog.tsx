@@ -1,4 +1,4 @@
-/** Modal dialogs. One is open for as long as it is rendered; the browser keeps the focus inside it. */
+/** Modal dialogs. A dialog is open for as long as it is rendered, and the browser keeps the focus inside it. */
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useAction } from '../core/load.ts'
@@ -9,7 +9,7 @@ import { ProblemNotice } from './state.tsx'
 import { classes, Text } from './text.tsx'
 
 export interface DialogProps {
-  /** It may contain a user's text. */
+  /** May contain user-supplied text. */
   readonly title: string
   readonly onClose: () => void
   readonly wide?: boolean
@@ -25,15 +25,15 @@ export function Dialog({ children, ...props }: DialogProps) {
 }
 
 export interface FormDialogProps extends DialogProps {
-  /** The text of the button, as "Create topic". */
+  /** The text of the submit button, such as "Create topic". */
   readonly action: string
-  /** What it throws is shown in the dialog. Otherwise the dialog closes, unless this returns false. */
+  /** An error that this throws is shown in the dialog. Otherwise the dialog closes, unless this returns false. */
   readonly onSubmit: () => unknown
   readonly danger?: boolean
   readonly disabled?: boolean
 }
 
-/** A dialog that changes something. The screen's data is loaded again afterwards. */
+/** A dialog that submits a change. The screen's data is reloaded afterwards. */
 export function FormDialog({ action, onSubmit, danger, disabled = false, children, ...props }: FormDialogProps) {
   const { run, isBusy, problem } = useAction()
   const submit = (event: Event) => {
@@ -43,7 +43,8 @@ export function FormDialog({ action, onSubmit, danger, disabled = false, childre
       if ((await onSubmit()) !== false) props.onClose()
     })
   }
-  // Enter in a field would destroy something before the user has seen the preview for the new value.
+  // In a destructive dialog, Enter in a field must not submit, because the user has not yet seen the preview for the
+  // new value.
   const holdEnter = (event: KeyboardEvent) => {
     const isInField = event.target instanceof HTMLInputElement && event.target.closest('.confirmation') === null
     if (danger && event.key === 'Enter' && isInField) event.preventDefault()
@@ -65,14 +66,14 @@ export function FormDialog({ action, onSubmit, danger, disabled = false, childre
 }
 
 export interface ConfirmDialogProps extends Omit<FormDialogProps, 'danger'> {
-  /** What the user must type first, for a loss that cannot be undone. */
+  /** Text that the user must type to confirm an irreversible change. */
   readonly typed?: string
 }
 
-/** Asks before something is destroyed. The children say what will be lost. */
+/** Asks for confirmation of a destructive change. The children describe what will be lost. */
 export function ConfirmDialog({ typed, disabled = false, children, ...props }: ConfirmDialogProps) {
   const [text, setText] = useState('')
-  // A name with control characters can be copied as it is shown.
+  // A name with control characters may also be entered as it is displayed, with their visible marks.
   const isConfirmed = typed === undefined || [typed, visible(typed)].some(name => name.trim() === text.trim())
   return (
     <FormDialog {...props} danger disabled={disabled || !isConfirmed}>

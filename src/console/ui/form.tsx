@@ -1,4 +1,4 @@
-/** Form controls. Each has its label, takes its value, and reports a new one. */
+/** Form controls. Each takes a label and a value, and reports a new value through `onChange`. */
 import type { ComponentChildren } from 'preact'
 import { useId } from 'preact/hooks'
 import { visible } from '../core/visible-text.ts'
@@ -11,7 +11,7 @@ interface FieldProps<Value> {
   readonly onChange: (value: Value) => void
   readonly help?: ComponentChildren
   readonly error?: string | null | undefined
-  /** Only screen readers get the label, as in a toolbar. */
+  /** Shows the label only to screen readers, for example in a toolbar. */
   readonly hideLabel?: boolean
   readonly disabled?: boolean
 }
@@ -185,7 +185,7 @@ export interface SearchBoxProps extends Pick<FieldProps<string>, 'label' | 'valu
   readonly onSubmit?: () => void
 }
 
-/** The key `/` moves the focus to the first one on the screen. */
+/** The `/` key focuses the first search box on the screen. */
 export function SearchBox({ label, value, onChange, placeholder = label, onSubmit }: SearchBoxProps) {
   return (
     <div class="search-box">

@@ -1,4 +1,4 @@
-/** Icons and the logo. They are decoration: the text beside them carries the meaning. */
+/** Icons and the logo. They are decorative: the text next to them carries the meaning. */
 import { type IconName, icons } from '../core/icons.ts'
 
 export function Icon({ name }: { readonly name: IconName }) {

@@ -1,4 +1,4 @@
-/** The parts that screens are laid out with: page, tabs, cards, figures and lists of facts. */
+/** Layout components for screens: page, tabs, cards, statistics and lists of facts. */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { visible } from '../core/visible-text.ts'
@@ -7,11 +7,11 @@ import { Icon } from './icon.tsx'
 import { classes, Text } from './text.tsx'
 
 export interface PageProps {
-  /** The heading, and the title of the browser tab. It may be a user's text. */
+  /** The heading, and the title of the browser tab. May be user-supplied text. */
   readonly title: string
-  /** The list that this page is an entry of. */
+  /** A breadcrumb link to the list that this page belongs to. */
   readonly parent?: { readonly label: string; readonly href: string }
-  /** Beside the heading. */
+  /** Shown next to the heading. */
   readonly badges?: ComponentChildren
   readonly subtitle?: ComponentChildren
   readonly actions?: ComponentChildren
@@ -60,7 +60,7 @@ export interface Tab {
 /** Tabs are links, so that each has a URL. */
 export function Tabs(props: { readonly label: string; readonly tabs: readonly Tab[]; readonly current: string }) {
   const nav = useRef<HTMLElement>(null)
-  // On a narrow screen, the current tab may be beyond the edge.
+  // Scroll the current tab into view, because on a narrow screen it may be beyond the edge.
   useEffect(() => {
     const current = nav.current?.querySelector<HTMLElement>('[aria-current]')
     if (current) nav.current?.scrollTo(current.offsetLeft - nav.current.clientWidth / 2, 0)
@@ -80,7 +80,7 @@ export interface CardProps {
   readonly title?: ComponentChildren
   readonly subtitle?: ComponentChildren
   readonly actions?: ComponentChildren
-  /** The content reaches the edges, as a table should. */
+  /** Lets the content reach the card's edges, as for a table. */
   readonly flush?: boolean
   readonly children?: ComponentChildren
 }
@@ -124,7 +124,7 @@ export function Stat({ label, value, note, tone }: StatProps) {
   )
 }
 
-/** Names and values, one pair to a line. */
+/** A list of names and values, one pair per line. */
 export function Facts({ facts }: { readonly facts: readonly (readonly [string, ComponentChildren])[] }) {
   return (
     <dl class="facts">

@@ -1,4 +1,4 @@
-/** What a screen shows when it is loading, has nothing to show, or has something to point out. */
+/** Components for a screen's loading, empty and error states, and for notices. */
 import type { ComponentChildren } from 'preact'
 import type { ApiProblem } from '../core/api.ts'
 import { sentence } from '../core/format.ts'
@@ -34,7 +34,7 @@ export interface ProblemNoticeProps {
   readonly onRetry?: () => void
 }
 
-/** Shows nothing for null. */
+/** Renders nothing if `problem` is null. */
 export function ProblemNotice({ problem, onRetry }: ProblemNoticeProps) {
   if (problem === null) return null
   const retry = onRetry && (
@@ -84,7 +84,7 @@ export interface LoadedProps<T> {
   readonly children: (data: T) => ComponentChildren
 }
 
-/** Draws the data once it is there; until then a placeholder or the problem. */
+/** Renders the data once it has loaded. Until then, renders a placeholder or the error. */
 export function Loaded<T>({ from: { data, problem, reload }, children }: LoadedProps<T>) {
   if (data !== undefined) {
     return (

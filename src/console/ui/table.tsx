@@ -11,15 +11,15 @@ export interface Column<Row> {
   readonly id: string
   readonly label: string
   readonly cell: (row: Row) => ComponentChildren
-  /** Makes the column sortable. Rows with null come last. */
+  /** Makes the column sortable. Rows with a null value come last. */
   readonly sortBy?: (row: Row) => string | number | null | undefined
-  /** Aligned to the right, and sorted from the largest first. */
+  /** Right-aligns the column, and sorts it in descending order first. */
   readonly numeric?: boolean
   /** Left out on a narrow screen. */
   readonly wideOnly?: boolean
   /** Takes the remaining width, and clips what does not fit. */
   readonly grow?: boolean
-  /** Only screen readers get the label, as for a column of buttons. */
+  /** Shows the label only to screen readers, for example for a column of buttons. */
   readonly hideLabel?: boolean
 }
 
@@ -28,16 +28,19 @@ export interface TableProps<Row> {
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
   readonly rowKey: (row: Row) => string | number
-  /** A column's id, after a minus for descending order. */
+  /** The default sort order: a column's id, prefixed with a minus for descending order. */
   readonly sort?: string
   readonly pageSize?: number
-  /** Keeps order and page in the URL, as `<prefix>sort` and `<prefix>page`. A screen's main table has ''. */
+  /**
+   * Keeps the sort order and page in the URL, as `<prefix>sort` and `<prefix>page`. A screen's main table uses the
+   * empty prefix.
+   */
   readonly urlPrefix?: string
-  /** Shown in place of a table without rows. */
+  /** Shown instead of the table if there are no rows. */
   readonly empty?: ComponentChildren
-  /** For the mouse only: a cell must have a link or a button that does the same. */
+  /** Works only with a mouse, so a cell must also have a link or a button that does the same. */
   readonly onRowClick?: (row: Row) => void
-  /** Shown below a row, across all columns, unless it is null. */
+  /** Renders content below a row, across all columns, unless it returns null. */
   readonly detail?: (row: Row) => ComponentChildren
   readonly rowClass?: (row: Row) => string | undefined
 }
@@ -112,7 +115,7 @@ export interface PagerProps {
   readonly children?: ComponentChildren
 }
 
-/** Also for lists that the node pages. */
+/** The previous and next buttons. Also used on its own for lists that the node pages. */
 export function Pager({ onPrevious, onNext, children }: PagerProps) {
   return (
     <div class="pager">

@@ -1,4 +1,4 @@
-/** Text that users wrote (names, keys, values, headers), and times. */
+/** Displays user-supplied text (names, keys, values, headers) and times. */
 import { ago, count, dateTime, unknown } from '../core/format.ts'
 import { piecesOf } from '../core/visible-text.ts'
 
@@ -7,17 +7,17 @@ export interface TextProps {
   /** Keeps line breaks and tabs, and wraps long lines. */
   readonly multiline?: boolean
   readonly mono?: boolean
-  /** Stays on one line, and ends in an ellipsis where it does not fit. */
+  /** Keeps the text on one line, and ends it with an ellipsis if it does not fit. */
   readonly clip?: boolean
-  /** Characters shown at most. */
+  /** The maximum number of characters shown. */
   readonly max?: number
-  /** Marks where this text occurs, in any case. */
+  /** Highlights the occurrences of this text, ignoring case. */
   readonly highlight?: string | undefined
 }
 
-/** Control and direction characters become visible marks, and right-to-left text cannot reorder its neighbours. */
+/** Control and direction characters become visible marks, and right-to-left text cannot reorder the text around it. */
 export function Text({ value, multiline = false, mono = false, clip = false, max = 10_000, highlight }: TextProps) {
-  // Does not cut a surrogate pair in two.
+  // Truncate without splitting a surrogate pair.
   const shown = value.length > max ? value.slice(0, max).replace(/[\ud800-\udbff]$/, '') : value
   return (
     <bdi dir="ltr" class={classes('text', mono && 'mono', multiline && 'multiline', clip && 'clip')}>

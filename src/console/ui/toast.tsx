@@ -1,4 +1,4 @@
-/** Short confirmations that disappear by themselves. Errors belong beside what failed, not here. */
+/** Short confirmations that disappear automatically. Errors are not shown here, but next to the action that failed. */
 import { Store, useStore } from '../core/store.ts'
 import { Icon } from './icon.tsx'
 import { Text } from './text.tsx'

@@ -1,9 +1,10 @@
 /**
- * The coordinator of groups: finds the partition of `__consumer_offsets` that a group belongs to, makes that topic when it is first
- * needed, and answers for the groups of those partitions that this node leads, when they are loaded. Of others it says so.
+ * The group coordinator. It maps a group to its partition of `__consumer_offsets` and creates that topic on first use.
+ * It serves the groups of the partitions that this node leads, once they are loaded. For other groups it responds with
+ * NOT_COORDINATOR.
  *
- * Everything resolves: with an answer, or after a bounded wait with an error that clients take for a reason to try again. A
- * rejection is a broken invariant or a broken disk, and the process must stop.
+ * Every call resolves, either with a response or, after a bounded wait, with an error that clients retry. A rejection
+ * means a broken invariant or a disk failure, and the process must stop.
  */
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -62,30 +63,33 @@ export interface CoordinatorParts {
   readonly clock: Clock
   readonly random: Random
   readonly configs: BrokerConfigs
-  /** What a person should hear of: something in the log of groups is lost or odd. */
+  /** Reports lost or unexpected data in `__consumer_offsets` to the operator. */
   readonly onReport?: (what: string) => void
-  /** Told of what becomes of groups. */
+  /** Receives group events, such as joins and rebalances. */
   readonly onEvent?: (event: BrokerEvent) => void
-  /** An invariant is broken, or the disk: the process must stop. */
+  /** Called on a broken invariant or a disk failure. The process must stop. */
   readonly onFatal?: (error: unknown) => void
-  /** Other than the defaults, for tests and the simulator. */
+  /** Overrides the default limits, for tests and the simulator. */
   readonly bounds?: Partial<CoordinatorBounds>
 }
 
 export interface CoordinatorBounds {
-  /** A partition of the topic is never rewritten while its log is shorter. */
+  /** A partition of `__consumer_offsets` is never rewritten while its log is smaller than this. */
   readonly rewriteBytesMin: number
-  /** It is rewritten in batches of about this size, and other writes come between them. */
+  /** A rewrite uses batches of about this size, so that other writes can go between them. */
   readonly rewriteBatchBytes: number
   /** How long a request waits for its partition to be loaded. */
   readonly loadWaitMs: number
-  /** Requests that wait at a time, for a partition or for their answer; beyond that they are sent away. */
+  /**
+   * The maximum number of requests that wait for a partition to load or for their response. Further requests are
+   * refused.
+   */
   readonly waitingMax: number
-  /** Groups of which nothing is durable; beyond that no new one begins. */
+  /** The maximum number of groups without any durable record. At this limit no new group is created. */
   readonly fleetingMax: number
-  /** What members of all groups may hold in memory; beyond that nobody joins. */
+  /** The memory limit for the members of all groups. A join that would exceed it is refused. */
   readonly memberBytesMax: number
-  /** The topic's `segment.bytes`, where it is not `offsets.topic.segment.bytes`. */
+  /** The topic's `segment.bytes`. Null to use `offsets.topic.segment.bytes`. */
   readonly segmentBytes: number | null
 }
 
@@ -99,7 +103,7 @@ const boundsDefault: CoordinatorBounds = {
   segmentBytes: null,
 }
 
-/** How long after a change of the metadata it is looked whether topics went. */
+/** The delay between a metadata change and the check for deleted topics. */
 const forgetTopicsMs = 1_000
 
 export class GroupCoordinator implements AsyncDisposable {
@@ -108,13 +112,13 @@ export class GroupCoordinator implements AsyncDisposable {
   readonly #bounds: CoordinatorBounds
   readonly #requests: OpenRequests<GroupAnswer>
   readonly #home: StateHome<Part>
-  /** As they were when they were last looked at, to see which are gone. */
+  /** The topics at the last check, kept to detect deletions. */
   #topics: readonly Topic[]
   #forgetTimer: Timer | null = null
   readonly #unsubscribe: () => void
   #closing: Promise<void> | null = null
 
-  /** Begins to load what there is. */
+  /** Starts loading the partitions of `__consumer_offsets` that this node leads, if the topic exists. */
   constructor(parts: CoordinatorParts) {
     this.#parts = parts
     this.#requests = new OpenRequests(error => parts.onFatal?.(error))
@@ -126,31 +130,39 @@ export class GroupCoordinator implements AsyncDisposable {
     this.#watchTopics()
   }
 
-  /** Whether this node coordinates the group, and is ready to; NOT_COORDINATOR where another does. */
+  /**
+   * Returns NONE if this node coordinates the group and is ready, and NOT_COORDINATOR if another node coordinates it.
+   */
   async find(groupId: string): Promise<KafkaErrorName> {
     const part = this.#home.current(await this.#part(groupId, true))
     if (typeof part !== 'string') return 'NONE'
     return part === 'NOT_COORDINATOR' ? part : 'COORDINATOR_NOT_AVAILABLE'
   }
 
-  /** Whether anybody has groups yet, as far as this node knows. */
+  /** Whether `__consumer_offsets` exists, as far as this node knows. */
   get hasTopic(): boolean {
     return this.#home.hasTopic
   }
 
-  /** The partition that the group belongs to, and its leader epoch: the coordinator's term. Null where there is none yet. */
+  /**
+   * The group's partition and that partition's leader epoch, which is the coordinator epoch. Null if the partition does
+   * not exist yet.
+   */
   termOf(groupId: string): { readonly partition: number; readonly epoch: number } | null {
     return this.#home.termOf(groupId)
   }
 
-  /** The partition of the topic that the group belongs to. Makes the topic where there is none; null: not for the moment. */
+  /**
+   * The group's partition of `__consumer_offsets`. Creates the topic if needed. Returns null if the topic is not
+   * available yet.
+   */
   partitionOf(groupId: string): Promise<number | null> {
     return this.#home.partitionOf(groupId)
   }
 
   /**
-   * Ends a transaction's part in one partition of the topic: what it staged there holds when this resolves with NONE, or is dropped.
-   * Errors are those of a partition.
+   * Writes a transaction marker to one partition of `__consumer_offsets`. When this resolves with NONE, the offsets
+   * that the transaction staged there are committed or dropped. Errors are partition errors, not coordinator errors.
    */
   async appendMarker(partition: number, marker: TransactionMarker): Promise<KafkaErrorName> {
     this.#requests.assertSound()
@@ -163,14 +175,14 @@ export class GroupCoordinator implements AsyncDisposable {
     return part.endTransaction(marker)
   }
 
-  /** Who coordinates the group; -1 where nobody does, or nobody has yet. */
+  /** The node that coordinates the group, or -1 if the group has no coordinator at present. */
   coordinatorOf(groupId: string): NodeId {
     return this.#home.coordinatorOf(groupId)
   }
 
   async join(request: JoinRequest): Promise<JoinAnswer> {
     const { groupId, memberId } = request
-    // The member outlives the request, whose bytes are views of what came over the connection.
+    // Copy the metadata: the member outlives the request, whose buffers are views of the connection's receive buffer.
     const protocols = request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) }))
     const part = this.#home.current(await this.#part(groupId, true))
     if (typeof part === 'string') return refusedJoin(memberId, part)
@@ -205,7 +217,7 @@ export class GroupCoordinator implements AsyncDisposable {
     )
   }
 
-  /** While its partition is being loaded a member is left in peace, as by Kafka. */
+  /** As in Kafka, a heartbeat succeeds while the group's partition is loading, so the member is not disturbed. */
   async heartbeat(request: HeartbeatRequest): Promise<HeartbeatAnswer> {
     const part = this.#home.current(await this.#part(request.groupId, false))
     if (typeof part === 'string') return { error: part === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : part }
@@ -220,7 +232,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return unwrap<LeaveAnswer>(await this.#ask(part, request.groupId, ask), error => ({ error, members: [] }))
   }
 
-  /** A request to a group of another kind than the classic one. */
+  /** Handles a request to a consumer, share or streams group. */
   async ask<M extends Membership, R>(kind: GroupKind<M>, asked: KindRequest<M, R>): Promise<R | Refused> {
     const { groupId, creates, bytes = 0 } = asked
     const part = this.#home.current(await this.#part(groupId, creates))
@@ -238,7 +250,10 @@ export class GroupCoordinator implements AsyncDisposable {
     return (answer as { response: R | Refused }).response
   }
 
-  /** Why a group cannot become one of this kind at the moment; null if it can, or is one. Changes nothing. */
+  /**
+   * Returns the reason why the group cannot be converted to this kind now. Null if it can, or already is of this kind.
+   * Changes nothing.
+   */
   async conversionRefusal(kind: GroupKind, groupId: string): Promise<Refused | null> {
     const part = this.#home.current(await this.#part(groupId, false))
     if (typeof part === 'string') return refusal(part)
@@ -248,7 +263,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return problem === null ? null : refusal('GROUP_ID_NOT_FOUND', problem)
   }
 
-  /** Reads a group of another kind than the classic one, and changes nothing. */
+  /** Reads a consumer, share or streams group without changing it. */
   async read<M extends Membership, R>(
     kind: GroupKind<M>,
     groupId: string,
@@ -261,7 +276,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return refusal('GROUP_ID_NOT_FOUND', whyNotOfKind(group, kind.type))
   }
 
-  /** Takes every member out of a group of any kind, as if it had left. */
+  /** Removes every member from a group of any kind, as if each had left. */
   async dismissMembers(groupId: string): Promise<void> {
     const part = this.#home.current(await this.#part(groupId, false))
     if (part === null || typeof part === 'string') return
@@ -281,15 +296,16 @@ export class GroupCoordinator implements AsyncDisposable {
     }))
   }
 
-  /** Answered when the offsets are durable. */
+  /** Resolves when the offsets are durable. */
   async commit(request: CommitRequest): Promise<CommitAnswer> {
     const { groupId } = request
     return this.#commit(this.#home.current(await this.#part(groupId, true)), request)
   }
 
   /**
-   * Commits offsets as part of a transaction (`request.producer`): they hold when that commits. Where this partition of the topic has
-   * nothing of it yet, `verify` asks its coordinator whether it is to: what came late would belong to no transaction for ever.
+   * Stages offsets in the transaction of `request.producer`; they take effect when that transaction commits. If the
+   * group's partition has no record of the transaction yet, `verify` first checks with the transaction coordinator that
+   * the partition belongs to it. Otherwise a late request would stage offsets that no marker ever ends.
    */
   async stage(request: StageRequest, verify: (partition: number) => Promise<KafkaErrorName>): Promise<CommitAnswer> {
     const { groupId, producer } = request
@@ -303,12 +319,13 @@ export class GroupCoordinator implements AsyncDisposable {
     )
   }
 
-  /** Reaches the group before the first await. */
+  /** Delivers the commit to the group before the first `await`. */
   async #commit(part: Part | null | Refusal, request: CommitRequest): Promise<CommitAnswer> {
     const { groupId } = request
     if (typeof part === 'string') return refusedCommit(request, part)
     if (this.#isCrowded(part, groupId)) return refusedCommit(request, 'COORDINATOR_NOT_AVAILABLE')
-    // A topic that went while the part was waited for was told of before the commit: what came now would stay for ever.
+    // If a topic was deleted while this request waited for its partition, the group has already handled the deletion.
+    // An offset committed for that topic now would never be removed.
     const isThere = request.offsets.map(({ topic, topicId }) => !this.#isTopicGone(topic, topicId))
     const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]) }
     const ask = (number: number): Happening => ({ do: 'commit', request: number, commit })
@@ -317,7 +334,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return { errors: isThere.map(there => (there ? outcomes.next().value! : 'UNKNOWN_TOPIC_OR_PARTITION')) }
   }
 
-  /** Only what is durable is told. */
+  /** Returns only durable offsets. */
   async fetchOffsets(request: FetchOffsetsRequest): Promise<FetchOffsetsAnswer> {
     const { groupId, partitions, requireStable } = request
     const part = this.#home.current(await this.#part(groupId, false))
@@ -328,7 +345,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return fetchOffsets(group, partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
   }
 
-  /** The first of a group's offsets of some topics, for people; durable ones only. */
+  /** The group's first `max` durable offsets of the wanted topics, for display. */
   async firstOffsets(
     groupId: string,
     isWanted: (topic: string) => boolean,
@@ -343,7 +360,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return this.#describe(groupId, describe)
   }
 
-  /** A group of any kind, for people. */
+  /** Describes a group of any kind, for display. */
   view(groupId: string): Promise<DescribedGroup> {
     return this.#describe(groupId, view)
   }
@@ -356,7 +373,9 @@ export class GroupCoordinator implements AsyncDisposable {
     return read(this.#look(part, groupId))
   }
 
-  /** This node's groups, as far as they can be told of; with an error when some are not loaded yet. */
+  /**
+   * Lists this node's loaded groups. The error is COORDINATOR_LOAD_IN_PROGRESS if some partitions are not loaded yet.
+   */
   async list(): Promise<{ readonly error: KafkaErrorName; readonly groups: readonly ListedGroup[] }> {
     if (this.#closing !== null) return { error: 'COORDINATOR_NOT_AVAILABLE', groups: [] }
     await this.#home.untilLoaded()
@@ -379,12 +398,15 @@ export class GroupCoordinator implements AsyncDisposable {
     return (await answer) as DeleteOffsetsAnswer
   }
 
-  /** A topic is gone: so are the offsets that were committed of it. What is not loaded yet finds out by itself. */
+  /**
+   * Deletes the committed offsets of a deleted topic. A partition that is not loaded yet detects the deletion when it
+   * loads.
+   */
   topicDeleted(topic: string, topicId: TopicId): void {
     for (const part of this.#home.all()) if (part.isLoaded) part.topicDeleted(topic, topicId)
   }
 
-  /** Answers all that waits; what is being written is waited for, as far as the log answers. */
+  /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -401,7 +423,7 @@ export class GroupCoordinator implements AsyncDisposable {
     this.#requests.close()
   }
 
-  /** The loaded part that a group belongs to; null where there is no topic and none is to be made. */
+  /** The loaded shard that holds the group. Null if `__consumer_offsets` does not exist and `makesTopic` is false. */
   async #part(groupId: string, makesTopic: boolean): Promise<Part | null | Refusal> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'COORDINATOR_NOT_AVAILABLE'
@@ -410,15 +432,16 @@ export class GroupCoordinator implements AsyncDisposable {
     return part
   }
 
-  /** Topics go, too, without this node's doing. */
+  /** In a cluster, topics can also be deleted through other nodes, so a metadata change schedules a check. */
   #watchTopics(): void {
     if (this.#closing !== null || this.#parts.storage.nodes().length === 1) return
     this.#forgetTimer ??= this.#parts.clock.setTimer(forgetTopicsMs, () => this.#forgetTopics())
   }
 
   /**
-   * What was deleted through another node is found here. Nobody has seen those offsets since: they only go from the log. A topic that
-   * was not there for one look takes them along with the next load.
+   * Finds the topics that were deleted through another node. Their offsets have been hidden from clients since the
+   * deletion, so this only removes them from the log. If a topic was created and deleted between two checks, the next
+   * load removes its offsets.
    */
   #forgetTopics(): void {
     this.#forgetTimer = null
@@ -440,7 +463,7 @@ export class GroupCoordinator implements AsyncDisposable {
       partitions: settings.offsetsTopicPartitions,
       replicationFactor: settings.offsetsTopicReplicationFactor,
       minInsyncReplicas: null,
-      // Nothing expires by age: what does not hold any more is left behind by rewriting (`state-log.ts`).
+      // No record expires by age. Obsolete records are dropped when the log is rewritten (`state-log.ts`).
       configs: new Map([
         ['cleanup.policy', 'compact'],
         ['compression.type', 'producer'],
@@ -492,7 +515,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return found === undefined || (topicId !== noTopicId && found.id !== topicId)
   }
 
-  /** A new group is not begun where there are too many that could not be found again. */
+  /** Whether a new group must be refused because too many groups exist only in memory (`fleetingMax`). */
   #isCrowded(part: Part | null, groupId: string): boolean {
     if (part === null || part.has(groupId)) return false
     const fleeting = this.#home.all().reduce((sum, each) => sum + each.fleeting, 0)
@@ -503,7 +526,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return this.#home.all().reduce((sum, part) => sum + part.memberBytes, 0)
   }
 
-  /** Null: there is no group at all, and the question goes to one that does not exist. */
+  /** If `part` is null, no group exists at all, and the request is run against an empty placeholder group. */
   #ask(part: Part | null, groupId: string, ask: (request: number) => Happening): Promise<GroupAnswer> {
     return this.#requests.ask(request => {
       if (part === null) this.#askNobody(groupId, ask(request))
@@ -553,7 +576,7 @@ function groupSettings({ settings }: BrokerConfigs): GroupSettings {
   }
 }
 
-/** The response to a classic request, which a membership of another kind may have given. */
+/** Extracts the response to a classic request, which a group of another kind may have produced. */
 function unwrap<A extends object>(answer: GroupAnswer, refused: (error: KafkaErrorName) => A): A {
   const response = ('response' in answer ? answer.response : answer) as A | Refused
   return isRefused(response) ? refused(response.error) : response

@@ -1,4 +1,4 @@
-/** The kinds of group besides the classic one, and which of them a record of `__consumer_offsets` belongs to. */
+/** Lists the group kinds other than classic, and maps each record type of `__consumer_offsets` to its kind. */
 import type { UnknownRecord } from '../state/state-record.ts'
 import { consumerKind } from './consumer/kind.ts'
 import type { GroupRecord } from './model/group-record.ts'

@@ -1,6 +1,7 @@
 /**
- * After a restore: what groups had committed beyond the records that came back. New records take those offsets, and a group that went on
- * behind them would miss some. So it goes back to where its partition ended, until it commits anew.
+ * Handles committed offsets that lie beyond a partition's end after a restore. New records reuse those offsets, so a
+ * group that resumed from its committed offset would skip some. The offset is therefore reset to the partition's
+ * restored end until the group commits again.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
@@ -8,7 +9,10 @@ import type { Storage } from '../../engine/api/storage.ts'
 import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
 
-/** For the records of one partition of the offsets topic; `at` is a record's offset there. */
+/**
+ * Returns a function that adjusts the records of `own`, a partition of `__consumer_offsets`. `at` is a record's offset
+ * in that partition.
+ */
 export function settingBack(
   storage: Pick<Storage, 'history' | 'topicByName'>,
   own: PartitionId,
@@ -17,7 +21,7 @@ export function settingBack(
   return (record, at) => {
     if (record.of === 'group' || record.value === null) return record
     const restored = history?.restoredEnd(own) ?? null
-    // What was committed since is right as it is.
+    // A record written after the restore needs no adjustment.
     if (restored === null || at >= restored) return record
     if (record.of === 'kind') {
       const setBack = kindOfRecord(record.type)?.setBack

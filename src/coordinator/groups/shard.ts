@@ -1,11 +1,11 @@
 /**
- * The groups of one partition of `__consumer_offsets`: drives their cores (`classic/events.ts`), performs what they want done,
- * and keeps their timers.
+ * The shard that holds the groups of one partition of `__consumer_offsets`. It drives their cores
+ * (`classic/events.ts`), performs their effects and keeps their timers.
  *
  *     load → ask … ask → close
  *
- * A group is kept while it exists; a question about one that does not goes to a new one, which is forgotten again when it
- * still does not exist.
+ * A group stays in memory while it exists. A request for an unknown group runs against a new group object, which is
+ * discarded unless the request created the group.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { invariant, unreachable } from '../../base/invariant.ts'
@@ -31,28 +31,28 @@ export interface PartParts {
   readonly clock: Clock
   readonly settings: GroupSettings
   readonly kindParts: KindParts
-  /** Makes the log, given what it asks of the groups. */
+  /** Creates the state log. `live` and `staged` supply the groups' current records for a rewrite. */
   readonly log: (
     live: () => Iterable<Live<GroupRecord>>,
     staged: () => Iterable<LiveStaged<GroupRecord>>,
   ) => StateLog<GroupRecord>
-  /** Whether a topic is still there; `topicId` as it was when the offset was committed. */
+  /** Whether the topic has been deleted. `topicId` is the id that it had when the offset was committed. */
   readonly isTopicGone: (topic: string, topicId: TopicId) => boolean
   readonly answer: (request: number, answer: GroupAnswer) => void
   readonly onNews: (groupId: string, news: GroupNews) => void
   readonly fail: (error: unknown) => void
 }
 
-/** An event without its time, which the part adds. */
+/** A group event without its time, which the shard adds. */
 export type Happening = GroupEvent extends infer E ? (E extends GroupEvent ? Omit<E, 'at'> : never) : never
 
 interface Kept extends Timed {
   readonly group: Group
-  /** What its members hold in memory, as it is counted in the sum over all groups. */
+  /** The memory of the group's members, as currently counted in `#memberBytes`. */
   bytes: number
 }
 
-/** Takes over the next record of the log during a load. */
+/** Applies the next record of the log during a load. */
 export function loadRecord(
   group: Group,
   record: GroupRecord,
@@ -74,7 +74,7 @@ export class Part {
   readonly #log: StateLog<GroupRecord>
   readonly #deadlines: Deadlines<Kept>
   readonly #kept = new Map<string, Kept>()
-  /** Groups of which nothing is durable. */
+  /** The ids of groups without any durable record. */
   readonly #fleeting = new Set<string>()
   /** The groups in which each producer's transaction has staged offsets. */
   readonly #staging = new Map<number, Set<string>>()
@@ -97,7 +97,7 @@ export class Part {
     )
   }
 
-  /** Another part has its groups, or nobody. */
+  /** True once this shard has given up its groups, whether or not another shard has taken them over. */
   get isClosed(): boolean {
     return this.#closed
   }
@@ -106,12 +106,12 @@ export class Part {
     return this.#isLoaded
   }
 
-  /** How many groups there are of which nothing is durable. */
+  /** The number of groups without any durable record. */
   get fleeting(): number {
     return this.#fleeting.size
   }
 
-  /** What members of all groups hold in memory. */
+  /** The memory used by the members of all groups in this shard. */
   get memberBytes(): number {
     return this.#memberBytes
   }
@@ -131,8 +131,8 @@ export class Part {
   }
 
   /**
-   * Offsets of topics whose deletion was cut off before their offsets were gone. Nobody sees them, and the next start would
-   * drop them again; so nobody waits for them to be gone from the log.
+   * Drops the offsets of deleted topics that are still in the log because their removal was interrupted. Clients cannot
+   * see these offsets, and the next load would drop them again, so nothing waits for the tombstones to be durable.
    */
   #dropStale({ groupId, offsets }: Group): void {
     const stale = takeOffsets(offsets, (topic, { topicId }) => this.#parts.isTopicGone(topic, topicId))
@@ -147,7 +147,7 @@ export class Part {
     return this.#kept.has(groupId)
   }
 
-  /** The group as it is, for questions that change nothing. */
+  /** Returns the group, or a new empty one if it does not exist, for read-only requests. */
   look(groupId: string): Group {
     return this.#kept.get(groupId)?.group ?? this.#newGroup(groupId)
   }
@@ -156,22 +156,25 @@ export class Part {
     for (const { group } of this.#kept.values()) yield group
   }
 
-  /** Tells a group of something. Its answers come by `answer`, now or later. */
+  /** Delivers an event to a group. Responses arrive through the `answer` callback, now or later. */
   tell(groupId: string, happening: Happening): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
     this.#step(this.look(groupId), happening)
   }
 
   /**
-   * Whether the transaction is known to have this partition: something of it lies here, and nothing ends it. Else its coordinator is
-   * to be asked.
+   * Whether the transaction is known to include this partition: it has records here, and no marker for it is being
+   * written. If not, the caller must verify it with the transaction coordinator.
    */
   hasTransaction({ producerId, producerEpoch }: ProducerIdentity): boolean {
     if (this.verifications.isEnding(producerId)) return false
     return this.#log.openTransaction(producerId)?.producerEpoch === producerEpoch
   }
 
-  /** Writes a transaction's marker. What it staged holds when this resolves with NONE, or is dropped. */
+  /**
+   * Writes a transaction's marker. When this resolves with NONE, the transaction's staged offsets are committed or
+   * dropped.
+   */
   endTransaction(marker: TransactionMarker): Promise<KafkaErrorName> {
     const { producerId, isCommit } = marker
     const hasCome = this.verifications.markerComes(marker)
@@ -191,7 +194,8 @@ export class Part {
       const group = this.#kept.get(groupId)?.group
       const staged = group?.staged.get(producerId)
       if (group === undefined || staged === undefined) continue
-      // Of a topic that has gone since nothing is committed: one made anew with its name has positions of its own.
+      // Do not commit offsets of a topic that was deleted since they were staged. A new topic with the same name must
+      // not inherit them.
       takeOffsets(staged.offsets, (topic, { topicId }) => this.#parts.isTopicGone(topic, topicId))
       this.#step(group, { do: 'transactionEnded', producerId, isCommit })
     }
@@ -201,7 +205,7 @@ export class Part {
     for (const { group } of [...this.#kept.values()]) this.#step(group, { do: 'topicDeleted', topic, topicId })
   }
 
-  /** Offsets that were kept long enough go, and empty groups with them. */
+  /** Deletes offsets whose retention has ended, and the empty groups that are left without offsets. */
   expire(): void {
     const nowMs = this.#parts.clock.nowMs()
     for (const { group } of [...this.#kept.values()]) {
@@ -210,7 +214,9 @@ export class Part {
     }
   }
 
-  /** Answers all that waits with `error`; what is being written is waited for, as far as the log answers. */
+  /**
+   * Responds to all waiting requests with `error`. Waits for writes in progress until the log reports their outcome.
+   */
   async close(error: KafkaErrorName): Promise<void> {
     this.#closed = true
     for (const { group, timer } of [...this.#kept.values()]) {
@@ -290,7 +296,10 @@ export class Part {
     return kept
   }
 
-  /** Those that there are now; what comes later is written behind. */
+  /**
+   * Yields the records of the groups that exist now, for a rewrite. Groups created later write their records after the
+   * start of the rewrite.
+   */
   *#live(): Generator<Live<GroupRecord>> {
     for (const groupId of [...this.#kept.keys()]) {
       yield () => {

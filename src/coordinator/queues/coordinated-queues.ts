@@ -1,4 +1,7 @@
-/** What this node does with queues as the coordinator of their groups. For other groups it responds NOT_COORDINATOR. */
+/**
+ * The queue operations that this node serves as the coordinator of their share groups. For other groups it responds
+ * with NOT_COORDINATOR.
+ */
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
@@ -13,7 +16,7 @@ export interface CoordinatedQueuesParts {
   readonly groups: GroupCoordinator
 }
 
-/** The most that the key of a record can hold. */
+/** The longest group id that a record key can hold. */
 const groupIdBytesMax = 32_767
 
 export class CoordinatedQueues {
@@ -25,7 +28,10 @@ export class CoordinatedQueues {
     this.#groups = groups
   }
 
-  /** Before a share group is created. A request that is refused anyway does not raise the feature level, which rules out a downgrade. */
+  /**
+   * Raises the feature level before a share group is created. A request that would be refused anyway does not raise it,
+   * because a higher level prevents a downgrade.
+   */
   async requireLevel(groupId: string): Promise<Refused | null> {
     const configs = groupConfigsOf(this.#storage)
     if (configs.hasLevel) return null
@@ -39,7 +45,8 @@ export class CoordinatedQueues {
     const refused = invalidGroupId(groupId) ?? (await this.requireLevel(groupId))
     if (refused !== null) return refused
     const leaderEpoch = () => storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? -1
-    // The leader may have heard of a new partition, or of where its epoch begins, before this node.
+    // The partition leader may have learned of a new partition or leader epoch before this node did, so catch up on the
+    // metadata.
     if (leaderEpoch() < asked.leaderEpoch && !(await storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
     return this.#groups.ask<ShareGroup, Portion>(shareKind, {
       groupId,
@@ -87,7 +94,7 @@ export class CoordinatedQueues {
     return pending
   }
 
-  /** Only a group without members can be reset. `resetsOf` is called when that is certain. */
+  /** Resets queues. The group must have no members; `resetsOf` is called after that check. */
   async reset(
     groupId: string,
     creates: boolean,
@@ -95,7 +102,7 @@ export class CoordinatedQueues {
   ): Promise<Fenced | Refused> {
     const refused = invalidGroupId(groupId) ?? (creates ? await this.requireLevel(groupId) : null)
     if (refused !== null) return refused
-    // A reset is stored with the partition's leader epoch.
+    // Catch up on the metadata, because a reset is stored with the partition's current leader epoch.
     if (!(await this.#storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
     return this.#groups.ask<ShareGroup, Fenced>(shareKind, {
       groupId,

@@ -17,7 +17,7 @@ import {
 
 const queueId = { topicId: uuid, partition: int32 } as const
 
-/** A `nextPage` of -1: the state is complete. */
+/** `nextPage` is -1 in the last chunk of a state. */
 const portion = {
   errorCode: int16,
   errorMessage: nullableString,
@@ -27,7 +27,7 @@ const portion = {
   nextPage: int64,
 } as const
 
-/** A `start` of -1: do not create the queue. */
+/** If `start` is -1, a missing queue is not created. */
 export const claimQueueApi = peerApi(
   'ClaimQueue',
   message({

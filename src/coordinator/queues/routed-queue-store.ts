@@ -1,6 +1,6 @@
 /**
- * The `QueueStore` of a node. It calls the coordinator directly if that is this node, and sends internal requests otherwise. It also
- * tells partition leaders when this node, as a coordinator, has fenced their queues.
+ * The `QueueStore` of a node. It calls the coordinator directly if that is this node, and sends internal requests
+ * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
@@ -42,7 +42,7 @@ type Listener = (groupId: string, queues: readonly FencedQueue[]) => void
 
 const waitMs = 10_000
 const fenceWaitMs = 1_000
-/** About 30,000 due times. */
+/** The amount of state decoded before yielding to the event loop: about 30,000 due times. */
 const decodedBytesPerStep = 256 << 10
 const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 
@@ -102,7 +102,7 @@ export class RoutedQueueStore implements QueueStore {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Deletes a group of any kind that this node coordinates, and tells the leaders of its queues. */
+  /** Deletes a group of any kind that this node coordinates, and notifies the leaders of its queues. */
   async deleteGroup(groupId: string): Promise<DeleteAnswer> {
     const [{ queues }, outcome] = await Promise.all([
       this.local.summaries(groupId),
@@ -125,7 +125,7 @@ export class RoutedQueueStore implements QueueStore {
     await Promise.all(told)
   }
 
-  /** A coordinator has fenced queues of partitions that this node leads. */
+  /** Called when a coordinator has fenced queues of partitions that this node leads. */
   fenced(groupId: string, queues: readonly FencedQueue[]): void {
     for (const listener of [...this.#listeners]) listener(groupId, queues)
   }
@@ -147,7 +147,10 @@ export class RoutedQueueStore implements QueueStore {
     return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, ...numbers }))
   }
 
-  /** Otherwise the request is forwarded, even to this node: the forwarder waits while the coordinator moves. */
+  /**
+   * Whether the coordinator can be called directly. If not, the request is forwarded, even to this node, because the
+   * forwarder waits while the coordinator moves.
+   */
   #isLocal(groupId: string): boolean {
     const { forwarder, groups, storage } = this.#parts
     return forwarder === null || (groups.coordinatorOf(groupId) === storage.nodeId && storage.isLeased)
@@ -159,7 +162,7 @@ export class RoutedQueueStore implements QueueStore {
     return forwarder.ask({
       api,
       body: () => body,
-      // Without an offsets topic, this node creates it.
+      // If `__consumer_offsets` does not exist, the request goes to this node, which creates it.
       leader: () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId),
       hasMoved: response => coordinatorMoved.has(kafkaErrorName((response as { errorCode: number }).errorCode)),
       waitMs,

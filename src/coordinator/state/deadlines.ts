@@ -1,4 +1,4 @@
-/** The timers of a coordinator's cores: each core says when it has something to do next, and is told when that is due. */
+/** The timers of a coordinator's cores. Each core reports its next deadline and is called when that deadline passes. */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 export interface Timed {
@@ -8,7 +8,7 @@ export interface Timed {
 
 export interface DeadlinesParts<T extends Timed> {
   readonly clock: Clock
-  /** By the monotonic clock; null: never, as things are. */
+  /** The next deadline by the monotonic clock, or null if there is none at present. */
   readonly nextMs: (timed: T) => number | null
   readonly onDue: (timed: T) => void
   readonly fail: (error: unknown) => void
@@ -21,7 +21,10 @@ export class Deadlines<T extends Timed> {
     this.#parts = parts
   }
 
-  /** A timer that is early does no harm; so what only puts the deadline off, as heartbeats do, costs nothing. */
+  /**
+   * Sets the timer unless an earlier one is pending. An early timer just sets itself again, so postponing a deadline,
+   * as heartbeats do, costs nothing.
+   */
   arm(timed: T): void {
     const { clock, nextMs } = this.#parts
     const dueMs = nextMs(timed)

@@ -1,6 +1,7 @@
 /**
- * The requests that a coordinator has not answered yet. Each is answered once; when an invariant is broken, or the disk, all are
- * rejected, and so is whatever comes: nobody is answered any more as if nothing had happened.
+ * The requests that a coordinator has not responded to yet. Each gets one response. After a broken invariant or a disk
+ * failure, all pending and later requests are rejected, so that no client gets a normal response from a broken
+ * coordinator.
  */
 import { TidelogError } from '../../base/errors.ts'
 
@@ -10,7 +11,7 @@ export class OpenRequests<Answer> {
   #last = 0
   #broken: { readonly by: unknown } | null = null
 
-  /** `onFatal`: the process must stop. */
+  /** `onFatal` is called when the process must stop. */
   constructor(onFatal: (error: unknown) => void) {
     this.#onFatal = onFatal
   }
@@ -19,7 +20,10 @@ export class OpenRequests<Answer> {
     return this.#open.size
   }
 
-  /** Hands a request on under a number by which it is answered, now or later. */
+  /**
+   * Registers a request and passes its number to `tell`. Resolves when `answer` is called with that number, now or
+   * later.
+   */
   ask(tell: (request: number) => void): Promise<Answer> {
     const request = ++this.#last
     const { promise, resolve, reject } = Promise.withResolvers<Answer>()
@@ -42,7 +46,7 @@ export class OpenRequests<Answer> {
     if (this.#broken !== null) return
     this.#broken = { by: error }
     this.close()
-    // The storage was closed first: no more than the end of this process.
+    // The storage was closed before the coordinator. That only means the process is shutting down.
     if (error instanceof TidelogError && error.code === 'CLOSED') return
     this.#onFatal(error)
   }
@@ -51,7 +55,7 @@ export class OpenRequests<Answer> {
     if (this.#broken !== null) throw this.#broken.by
   }
 
-  /** None is left unless something is broken. */
+  /** Rejects the pending requests. There are none unless the coordinator has failed. */
   close(): void {
     for (const { reject } of this.#open.values()) reject(this.#broken?.by)
     this.#open.clear()

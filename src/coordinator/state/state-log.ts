@@ -1,21 +1,25 @@
 /**
- * One partition of a coordinator's topic (`__consumer_offsets`, `__transaction_state`): where what it promises becomes durable.
+ * The log in which a coordinator makes its state durable: one partition of `__consumer_offsets` or
+ * `__transaction_state`.
  *
  *     replay → write … write → (rewritten when it has grown) → close
  *
- * It belongs to one leader epoch of this node: when that is over nothing is written any more, also where the node leads again.
- * One round of appends is under way at a time; what is written meanwhile rides in the next. Whoever writes is told when it is
- * durable, or why it is not.
+ * An instance belongs to one leader epoch of this node. When that epoch ends it writes nothing more, even if the node
+ * becomes leader again. One round of appends is in flight at a time, and writes that arrive meanwhile go into the next
+ * round. Each write's callback reports that the write is durable, or why it failed.
  *
- * What a producer writes in a transaction is staged: it holds only if a marker says so (`mark`). Markers lie in the log in the order in
- * which they come here, behind everything written before them.
+ * Records that a producer writes in a transaction are staged: they take effect only with a commit marker (`mark`).
+ * Markers are appended in order of arrival, after all earlier writes.
  *
- * The log is bounded without compaction. When it has become several times as long as what it still says, everything that
- * holds is written again, piece by piece, among the other writes; when the last of that is durable, the log start moves to
- * where the first lies. Each piece's records are taken when nothing is under way, and reach the log before any later change
- * of it: so a replay that begins anywhere at or before the first comes to the same. What is staged comes first: its marker then lies
- * behind it, or what the marker did is among what holds. A crash before the move leaves a log that says some things twice.
- * With an object store the move waits until that has the rewrite, and no other one begins meanwhile.
+ * The log's size is bounded without compaction. When the log is several times larger than its live state, that state is
+ * appended again piece by piece, interleaved with other writes. When the last piece is durable, the log start offset
+ * moves to the first piece.
+ *
+ * A piece's records are captured while no append is in flight, and reach the log before any later change to that piece.
+ * So a replay from any offset at or before the first piece gives the same state. Staged records are rewritten first, so
+ * either their marker follows them or its effect is already in the live state. A crash before the log start offset
+ * moves only leaves duplicate records. With tiered storage, the move waits until the rewrite is uploaded, and no other
+ * rewrite starts meanwhile.
  */
 
 import { queueMicrotask } from '../../base/fake-timers.ts'
@@ -52,38 +56,52 @@ import { readRecords } from '../../wire/records.ts'
 import type { KeyAndValue, UnknownRecord } from './state-record.ts'
 
 export interface StateLogParts<R> {
-  /** For people: `__consumer_offsets-7`. */
+  /** The partition's name in reports, such as `__consumer_offsets-7`. */
   readonly name: string
   readonly store: PartitionStore
   readonly clock: Clock
-  /** Whether this node leads the partition as it did when the log was made, without anybody else in between. */
+  /** Whether this node has led the partition without interruption since this object was created. */
   readonly isOurs: () => boolean
-  /** `max.message.bytes` of the topic: what is written at once and does not fit is refused. */
+  /**
+   * The topic's `max.message.bytes`. A write is refused if one of its records does not fit into a batch of this size.
+   */
   readonly batchBytesMax: () => number
-  /** The log is never rewritten while it is shorter. */
+  /** The log is never rewritten while it is smaller than this. */
   readonly rewriteBytesMin: number
-  /** It is rewritten in batches of about this size, so that writes between them do not wait long. */
+  /** A rewrite uses batches of about this size, so that other writes do not wait long. */
   readonly rewriteBatchBytes: number
-  /** Throws a `ProtocolError` when something is too long for its field. */
+  /** Throws a `ProtocolError` if a value is too long for its field. */
   readonly encode: (record: R) => KeyAndValue
   readonly decode: (key: Buffer | null, value: Buffer | null) => R | UnknownRecord
-  /** What the log is about, in pieces (groups, transactions); for each, what holds of it when asked. */
+  /**
+   * The live state for a rewrite, as one function for each piece (a group or a transaction) that returns the piece's
+   * current records.
+   */
   readonly live: () => Iterable<Live<R>>
-  /** The same of what is staged; left out where nothing ever is. */
+  /** Like `live`, for staged records. Omitted if the log never has any. */
   readonly staged?: () => Iterable<LiveStaged<R>>
-  /** What a record means by now that lies at an offset of the log. Left out where nothing was ever restored. */
+  /**
+   * Adjusts the replayed record at offset `at` for a restore that happened after it was written. If omitted, records
+   * are not adjusted.
+   */
   readonly setBack?: (record: R, at: Offset) => R
-  /** What is lost with records of the log, for people: `groups may have older positions than they committed`. */
+  /**
+   * What a loss of records means, for the report to the operator, such as `groups may have older positions than they
+   * committed`.
+   */
   readonly lossMeans: string
-  /** The log may begin where it was rewritten: a restore would find that. False: not in this life. Left out for at once. */
+  /**
+   * Resolves with true once a restore would find the rewrite, so the log start offset may move. False if this node
+   * stops or loses the leadership first. If omitted, the offset moves immediately.
+   */
   readonly whenStored?: () => Promise<boolean>
-  /** Something is lost or odd; for people. */
+  /** Reports lost or unexpected data to the operator. */
   readonly report: (what: string) => void
-  /** Something is broken that must not be: a bug, or a disk that failed. Nothing is written any more. */
+  /** Called on a fatal error: a bug or a disk failure. The log writes nothing afterwards. */
   readonly fail: (error: unknown) => void
 }
 
-/** Everything durable that holds of a piece at the moment. */
+/** Returns the current durable records of one piece of state. */
 export type Live<R> = () => readonly R[]
 export type LiveStaged<R> = () => readonly Staged<R>[]
 
@@ -97,15 +115,15 @@ export interface ProducerIdentity {
   readonly producerEpoch: number
 }
 
-/** Takes over what a replay finds, in the order of the log. */
+/** Receives the records and markers of a replay, in log order. */
 export interface Replayed<R> {
-  /** `producer`: it is staged by that. */
+  /** `producer` is set if the record is staged in that producer's transaction. */
   record(record: R, producer: ProducerIdentity | null): void
-  /** A transaction ended. */
+  /** Called for a transaction's commit or abort marker. */
   marker?(marker: ProducerIdentity & { readonly isCommit: boolean }): void
 }
 
-/** A transaction whose marker was not met yet, and the first offset that was. */
+/** A transaction whose marker the replay has not reached yet, and the offset of its first replayed batch. */
 interface Open {
   readonly producer: ProducerIdentity
   readonly firstOffset: Offset
@@ -114,19 +132,19 @@ interface Open {
 interface Replaying<R> {
   readonly to: Replayed<R>
   readonly odd: Odd
-  /** By producer. */
+  /** The open transactions, by producer id. */
   readonly open: Map<number, Open>
 }
 
 /**
- * Told once: NONE when the write is durable, else why the partition did not take it; COORDINATOR_NOT_AVAILABLE when it was not
- * even asked. Never called within `write`.
+ * A write's callback. Called once, with NONE when the write is durable, or with the partition's error, or with
+ * COORDINATOR_NOT_AVAILABLE if no append was attempted. Never called synchronously from `write`.
  */
 export type Written = (error: KafkaErrorName) => void
 
 interface Write {
   readonly records: readonly KeyAndValue[]
-  /** Whose transaction it belongs to. */
+  /** The producer whose transaction the write belongs to, if any. */
   readonly producer: ProducerIdentity | null
   readonly bytes: number
   readonly done: Written
@@ -145,52 +163,52 @@ interface Unit {
 
 interface Rewrite {
   readonly left: Iterator<() => readonly Unit[]>
-  /** How long the log was when it began. */
+  /** The size of the log when the rewrite began. */
   readonly bytesBefore: number
-  /** Where the first of it lies; null until it does. */
+  /** The offset of the rewrite's first batch; null until that is appended. */
   from: Offset | null
   bytes: number
 }
 
-/** At these bounds a write is refused at once. */
+/** When the queue reaches either limit, further writes are refused immediately. */
 const queuedBytesMax = 4 << 20
 const queuedWritesMax = 20_000
-/** The log is rewritten when it is so many times as long as what it says. */
+/** The log is rewritten when it is this many times larger than its live state. */
 const growthFactor = 4
-/** When a rewrite was refused, the next is not tried before. */
+/** The delay before a failed rewrite is retried. */
 const rewriteRetryMs = 10_000
 const readBytesMax = 1 << 20
-/** A new leader looks so often whether it may read. */
+/** How often a new leader polls whether the partition is ready for reads. */
 const notReadyMs = 10
 const notOurs: AppendOutcome = {
   error: 'NOT_LEADER_OR_FOLLOWER',
   message: 'The leader epoch of this coordinator has ended.',
 }
-/** While reading through damage, others get a turn after so many offsets. */
+/** While skipping corrupt records, the replay yields to the event loop after this many offsets. */
 const offsetsPerTurn = 1000
 const retryReadMs = 1000
 const readsBeforeReport = 3
-/** A read that ends late has waited for the object store itself. */
+/** The retry delay after a read timed out. It is short because that read has already waited for the object store. */
 const retryLateMs = 50
 const closeMsMax = 2000
-/** Length, attributes, deltas, lengths of key and value, and the count of headers, at their longest. */
+/** The maximum size of a record's length, attributes, deltas, key and value lengths, and header count. */
 const recordOverheadBytes = 32
-/** A control batch with its one record. */
+/** The size of a control batch with its one record. */
 const markerBytes = 78
 
 export class StateLog<R> {
   readonly #parts: StateLogParts<R>
   #queue: (Write | Mark)[] = []
   #queuedBytes = 0
-  /** Records of unknown kinds by their keys, in the order of the log. */
+  /** Records of unknown types by key, in log order. */
   readonly #unknown = new Map<string, KeyAndValue>()
-  /** Of everything from the log start on. */
+  /** The size of the log from its start offset. */
   #bytes = 0
-  /** What that would be if it said everything once. */
+  /** The size of the live state, that is, of the log without superseded records. */
   #liveBytes = 0
   #rewrite: Rewrite | null = null
   #rewriteNotBeforeMs = 0
-  /** The log start is on its way to where a rewrite began. */
+  /** True while the log start offset is being moved to the start of a rewrite. */
   #movingStart = false
   #pumping: Promise<void> | null = null
   #closed = false
@@ -200,9 +218,10 @@ export class StateLog<R> {
   }
 
   /**
-   * Hands over every record from the log start to the end, in order. Where bytes are lost it says so and goes on behind them;
-   * what is not known here is passed over, and said. Where a transaction's marker is lost, the partition still knows what it was. While the
-   * disk, another replica or the object store may still give the records it tries again, until it is closed.
+   * Passes every record from the log start offset to the high watermark to `to`, in order. Lost ranges and unknown
+   * records are reported and skipped. If a transaction's marker is lost, its outcome is taken from the partition's
+   * transaction state. A failed read is retried as long as the disk, another replica or the object store may still
+   * supply the records, or until the log is closed.
    */
   async replay(to: Replayed<R>): Promise<void> {
     const { store } = this.#parts
@@ -215,7 +234,7 @@ export class StateLog<R> {
     let failedReads = 0
     for (let at = store.logStartOffset; at < end && !this.#isOver(); ) {
       const outcome = await this.#read(at)
-      // No replica of a segment is left. To go on without it is the operator's decision.
+      // No replica of this segment is left. Keep waiting: only the operator may decide to continue without it.
       if (outcome.error === 'CORRUPT_MESSAGE' && store.redundancy.unreadable.some(range => isWithin(range, at))) {
         await sleep(this.#parts.clock, retryReadMs)
         continue
@@ -228,7 +247,7 @@ export class StateLog<R> {
         continue
       }
       if (outcome.isLate === true) {
-        // The store did not give it in time, or is closed already, as this log is about to be.
+        // The object store did not return the records in time, or it is already closed and this log is about to be.
         await sleep(this.#parts.clock, retryLateMs)
         continue
       }
@@ -237,7 +256,8 @@ export class StateLog<R> {
       if (outcome.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
       if (outcome.error !== 'NONE') {
         at = advance(store.logStartOffset, Math.max(0, at - store.logStartOffset))
-        // That one is ordinary while a node restarts or the store is away, and is reported if it lasts.
+        // KAFKA_STORAGE_ERROR is normal while a node restarts or the object store is unreachable, so it is reported
+        // only if it persists.
         if (outcome.error !== 'KAFKA_STORAGE_ERROR') odd.note(`a read ended with ${outcome.error}`)
         if (++failedReads === readsBeforeReport)
           this.#parts.report(
@@ -248,7 +268,7 @@ export class StateLog<R> {
       }
       at = this.#replayBatches(outcome.records, at, replaying)
       outcome.release?.()
-      // A long log must not keep others from the event loop.
+      // Yield, so that a long replay does not block the event loop.
       await sleep(this.#parts.clock, 0)
     }
     if (lostFrom !== null) this.#reportLoss(lostFrom, end)
@@ -260,8 +280,8 @@ export class StateLog<R> {
   }
 
   /**
-   * Appends records behind everything written before: in one batch, or in several when they do not fit into one. Of a write
-   * that was refused some may be found by the next replay, as of one that was cut off. With a `producer` they are staged in its
+   * Appends records after all earlier writes, in several batches if they do not fit into one. If the write fails or is
+   * interrupted, the next replay may still find some of its records. With a `producer`, the records are staged in its
    * transaction.
    */
   write(records: readonly R[], done: Written, producer: ProducerIdentity | null = null): void {
@@ -272,19 +292,22 @@ export class StateLog<R> {
     else this.#enqueue({ records: encoded, producer, bytes, done }, bytes)
   }
 
-  /** Ends a transaction's part here. `done` is called when all that lies before the marker was told of, and nothing behind it. */
+  /**
+   * Appends a transaction marker. `done` is called after the callbacks of all earlier writes and before those of any
+   * later write.
+   */
   mark(marker: TransactionMarker, done: Written): void {
     const refusal = this.#refuses([], markerBytes)
     if (refusal !== null) queueMicrotask(() => done(refusal))
     else this.#enqueue({ marker, done }, markerBytes)
   }
 
-  /** What the partition knows of a producer's open transaction; null: none is open. */
+  /** The producer's open transaction in this partition, or null if it has none. */
   openTransaction(producerId: number): OpenTransaction | null {
     return this.#parts.store.openTransaction(producerId)
   }
 
-  /** Refuses what waits, and waits for what is under way as far as the log answers. */
+  /** Fails the queued writes, and waits up to `closeMsMax` for the appends in flight. */
   async close(): Promise<void> {
     this.#closed = true
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
@@ -309,7 +332,7 @@ export class StateLog<R> {
 
   async #pump(): Promise<void> {
     try {
-      // What is asked for in the same turn rides together.
+      // Yield once, so that writes made in the same tick share a round.
       await null
       while (!this.#closed && (this.#queue.length > 0 || this.#rewrite !== null)) {
         if (this.#queue.length > 0) await this.#appendRound(this.#takeWrites(), this.#takeMarks())
@@ -322,14 +345,14 @@ export class StateLog<R> {
     }
   }
 
-  /** Whatever the storage throws is the end: it has answers for all that passes. */
+  /** Any exception from the storage is fatal, because the storage reports transient failures as error codes. */
   #end(error: unknown): void {
     this.#closed = true
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
     this.#parts.fail(error)
   }
 
-  /** Whether somebody else may have the log by now. */
+  /** Whether this log is closed or another leader may have taken over the partition. */
   #isOver(): boolean {
     return this.#closed || !this.#parts.isOurs()
   }
@@ -338,7 +361,10 @@ export class StateLog<R> {
     return this.#parts.batchBytesMax() - batchHeaderBytes
   }
 
-  /** As many as a batch holds, up to the next marker; one that is larger comes alone. */
+  /**
+   * Takes as many queued writes as fit into one batch, stopping at the next marker. A write larger than a batch is
+   * taken alone.
+   */
   #takeWrites(): Write[] {
     const bytesMax = this.#recordsBytesMax()
     const taken: Write[] = []
@@ -360,7 +386,7 @@ export class StateLog<R> {
     return taken
   }
 
-  /** Offsets are given out in the order of the calls: the markers lie behind all writes of the round. */
+  /** Offsets are assigned in call order, so the markers follow all writes of the round. */
   async #appendRound(writes: readonly Write[], marks: readonly Mark[]): Promise<void> {
     const units = unitsOf(writes)
     const written = [...units.values()].map(unit => this.#appendUnit(unit))
@@ -369,13 +395,16 @@ export class StateLog<R> {
     const outcomes = await Promise.allSettled(written)
     const ends = await Promise.allSettled(marked)
     const errors = new Map([...units.keys()].map((key, i) => [key, errorOf(outcomes[i]!)]))
-    // Told before anything else happens: the next look at what holds must see it.
+    // Run the callbacks before anything else, so that the next capture of the live state includes these writes.
     for (const { producer, done } of writes) done(errors.get(keyOf(producer)) ?? 'COORDINATOR_NOT_AVAILABLE')
     for (const [i, { done }] of marks.entries()) done(errorOf(ends[i]!))
     for (const each of [...outcomes, ...ends]) if (each.status === 'rejected') throw each.reason
   }
 
-  /** One batch after the other, so that a write that fails leaves a prefix of its records. Writers order their records for that. */
+  /**
+   * Appends one batch after another, so that a failed write leaves a prefix of its records. Callers order their records
+   * to rely on that.
+   */
   async #appendUnit({ producer, records }: Unit): Promise<KafkaErrorName> {
     for (const some of inBatches(records, this.#recordsBytesMax())) {
       const { error } = await this.#append(some, producer)
@@ -428,7 +457,7 @@ export class StateLog<R> {
     for (const record of this.#unknown.values()) yield () => [{ producer: null, records: [record] }]
   }
 
-  /** Writes the next pieces again, in one batch, or in several for a piece that is large. */
+  /** Rewrites the next pieces, in one batch or, for a large piece, in several. */
   async #rewriteSome(rewrite: Rewrite): Promise<'more' | 'done' | 'refused'> {
     const { rewriteBatchBytes } = this.#parts
     const pieces: Unit[] = []
@@ -452,12 +481,15 @@ export class StateLog<R> {
     return isDone ? 'done' : 'more'
   }
 
-  /** A rewrite makes the log longer until it has come to its end. */
+  /** Delays the next attempt, because every rewrite that does not complete only makes the log larger. */
   #rewriteLater(): void {
     this.#rewriteNotBeforeMs = this.#parts.clock.monotonicMs() + rewriteRetryMs
   }
 
-  /** All of it is durable: what lies before is not needed any more. Where nothing holds, the log begins at its end. */
+  /**
+   * Moves the log start offset to a rewrite that is fully durable, since older records are no longer needed. If there
+   * is no live state, the log starts at its end.
+   */
   async #moveStart({ from, bytesBefore, bytes }: Rewrite): Promise<void> {
     const { store } = this.#parts
     const start = from ?? store.highWatermark
@@ -491,7 +523,10 @@ export class StateLog<R> {
     return this.#parts.store.read({ from, bytesMax: readBytesMax, minOne: true })
   }
 
-  /** For a transaction without a marker in the log: nobody would send another one, and what it staged would wait for ever. */
+  /**
+   * Replays the outcome of a transaction whose marker is missing from the log. No coordinator would send the marker
+   * again, so its staged records would otherwise wait forever.
+   */
   async #endAsItDid({ producer, firstOffset }: Open, to: Replayed<R>): Promise<void> {
     const { store } = this.#parts
     if (store.openTransaction(producer.producerId) !== null) return
@@ -501,7 +536,10 @@ export class StateLog<R> {
     to.marker?.({ ...producer, isCommit })
   }
 
-  /** Whoever has the records may not answer for a while; null: the log is over before that. */
+  /**
+   * Returns the aborted transactions at `offset`. Retries while the replica or object store that has the records is
+   * unavailable. Returns null if the log is closed or loses leadership first.
+   */
   async #abortedAt(offset: Offset): Promise<readonly AbortedTransaction[] | null> {
     while (!this.#isOver()) {
       try {
@@ -514,7 +552,7 @@ export class StateLog<R> {
     return null
   }
 
-  /** Applies whole batches; returns the offset behind them. */
+  /** Applies whole batches and returns the offset after them. */
   #replayBatches(records: Rope, from: Offset, replaying: Replaying<R>): Offset {
     let next = from
     for (let at = 0; at < records.length; ) {
@@ -575,7 +613,9 @@ export class StateLog<R> {
     return bytes
   }
 
-  /** Null when something is too long for its field, such as a member id with a client's id of the greatest length. */
+  /**
+   * Returns null if a value is too long for its field, such as a member id built from a client id of maximum length.
+   */
   #encodeAll(records: readonly R[]): readonly KeyAndValue[] | null {
     try {
       return records.map(this.#parts.encode)
@@ -590,7 +630,7 @@ function isUnknown<R>(record: R | UnknownRecord): record is UnknownRecord {
   return (record as UnknownRecord).of === 'unknown'
 }
 
-/** What may share a batch, by whose it is, in order of the first of each. */
+/** Groups records that may share a batch, by producer, in the order in which each producer first appears. */
 function unitsOf(writes: readonly Unit[] | readonly Write[]): Map<string, Unit> {
   const units = new Map<string, Unit>()
   for (const { producer, records } of writes) {
@@ -609,7 +649,7 @@ function errorOf(outcome: PromiseSettledResult<KafkaErrorName>): KafkaErrorName 
   return outcome.status === 'fulfilled' ? outcome.value : 'COORDINATOR_NOT_AVAILABLE'
 }
 
-/** An upper bound of what the records take in a batch. */
+/** An upper bound on the records' size in a batch. */
 function sizeOf(records: readonly KeyAndValue[]): number {
   return records.reduce(
     (sum, { key, value }) => sum + recordOverheadBytes + key.length + (value === null ? 0 : value.length),
@@ -617,7 +657,7 @@ function sizeOf(records: readonly KeyAndValue[]): number {
   )
 }
 
-/** In pieces of at most so many bytes; a record that is larger has a piece of its own. */
+/** Splits records into batches of at most `bytesMax`. A larger record gets its own batch. */
 function* inBatches(records: readonly KeyAndValue[], bytesMax: number): Generator<readonly KeyAndValue[]> {
   let from = 0
   let bytes = 0
@@ -633,7 +673,7 @@ function* inBatches(records: readonly KeyAndValue[], bytesMax: number): Generato
   if (from < records.length) yield records.slice(from)
 }
 
-/** What was passed over, counted, so that a foreign log does not fill ours. */
+/** Counts skipped records by reason, so that a topic written by other software does not flood the broker log. */
 class Odd {
   readonly #counts = new Map<string, number>()
 

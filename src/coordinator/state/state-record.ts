@@ -1,15 +1,18 @@
-/** What the coordinators' formats have in common: a record's key names a thing, its newest value is what holds. */
+/**
+ * Types that the coordinators' record formats share. A key identifies a piece of state, and its newest value is the
+ * valid one.
+ */
 
 export interface KeyAndValue {
   readonly key: Buffer
-  /** Null takes away what the key had. */
+  /** Null is a tombstone, which deletes the key. */
   readonly value: Buffer | null
 }
 
 export interface UnknownRecord {
   readonly of: 'unknown'
-  /** What is odd about it, for people. */
+  /** Why the record is not understood, for the report to the operator. */
   readonly why: string
-  /** It may be a newer release's: a rewrite of the log keeps the newest value of its key. */
+  /** Set if the record may come from a newer release. A rewrite of the log then keeps the newest value of its key. */
   readonly isKept?: boolean
 }

@@ -1,29 +1,29 @@
 /**
- * The partitions of a coordinator's topic (`__consumer_offsets`) that this node leads. Each has its part of the state for the length of
- * one leader epoch:
+ * Tracks the partitions of a coordinator's topic (such as `__consumer_offsets`) that this node leads. Each partition
+ * has a shard of the coordinator's state, which lasts for one leader epoch:
  *
- *     this node leads → loading → loaded → another leads, or this one anew → closed
+ *     this node leads → loading → loaded → the leader epoch changes → closed
  *
- * What was asked of a part that is closed is answered with NOT_COORDINATOR, and it writes nothing any more; the next leader reads
- * all that it ever promised out of the log.
+ * A closed shard responds to its pending requests with NOT_COORDINATOR and writes nothing more. The next leader
+ * recovers from the log everything that the shard acknowledged.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
-/** What is coordinated by the leader of one partition: groups, or transactions. */
+/** A shard: the groups or transactions that the leader of one partition coordinates. */
 export interface StatePart {
-  /** Reads the partition. */
+  /** Rebuilds the state from the partition's log. */
   load(): Promise<void>
-  /** Answers all that waits with `error`. */
+  /** Responds to all waiting requests with `error`. */
   close(error: KafkaErrorName): Promise<void>
 }
 
 export interface Led<P extends StatePart> {
-  /** Whether this node has led the partition since, without anybody else in between. */
+  /** Whether this node has led the partition without interruption since the shard was created. */
   readonly isOurs: () => boolean
   readonly part: P
-  /** Resolves when it is loaded, or not wanted any more. */
+  /** Resolves when the shard is loaded or closed. */
   readonly loading: { readonly promise: Promise<'settled'>; readonly resolve: (value: 'settled') => void }
 }
 
@@ -33,7 +33,7 @@ export interface StateTopicParts<P extends StatePart> {
   readonly fail: (error: unknown) => void
 }
 
-/** Partitions that are read side by side. */
+/** The number of partitions that are loaded concurrently. */
 const loadConcurrency = 4
 
 export class StateTopic<P extends StatePart> {
@@ -53,17 +53,17 @@ export class StateTopic<P extends StatePart> {
     this.follow()
   }
 
-  /** Of the topic; what is coordinated belongs to one of them by its name. */
+  /** The topic's partition count. Each group or transactional id maps to one partition by its name. */
   get partitions(): number {
     return this.#led.length
   }
 
-  /** To be called when leaders may have moved. */
+  /** Call when partition leaders may have changed. */
   follow(): void {
     for (let index = 0; index < this.#led.length; index++) this.led(index)
   }
 
-  /** Null where another node leads, or none. */
+  /** The shard of a partition that this node leads, created if necessary. Null if another node or no node leads it. */
   led(index: number): Led<P> | null {
     const store = this.#topic.partitions[index] as PartitionStore
     const led = this.#led[index] ?? null
@@ -85,7 +85,7 @@ export class StateTopic<P extends StatePart> {
     return this.#led.filter(led => led !== null)
   }
 
-  /** Answers all that waits; what is being written is waited for, as far as the log answers. */
+  /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
   async close(): Promise<void> {
     this.#isClosed = true
     const all = this.all()
@@ -96,7 +96,8 @@ export class StateTopic<P extends StatePart> {
   #begin(index: number, store: PartitionStore): Led<P> {
     const { storage } = this.#parts
     const { leaderEpoch } = store
-    // A node by itself may begin a leader epoch in the middle of its life: nobody was there to write anything else.
+    // A standalone broker may begin a new leader epoch while it runs. The shard stays valid, because no other node can
+    // have written in between.
     const isSame = () => store.leaderEpoch === leaderEpoch || storage.nodes().length === 1
     const isOurs = () => store.leader === storage.nodeId && isSame()
     const part = this.#parts.newPart(this.#topic, index, isOurs)

@@ -1,8 +1,8 @@
 /**
- * Where a coordinator's state lives: its topic, made when it is first needed, with the replicas that it should have as soon as there are
- * nodes for them; and which part of it a name belongs to.
+ * Manages a coordinator's state topic. It creates the topic on first use, raises the replication factor to the
+ * configured one as nodes become available, and maps each name (a group id or transactional id) to its shard.
  *
- * Everything resolves: with a part, or after a bounded wait with an error that clients take for a reason to try again.
+ * Every lookup resolves, either with a shard or, after a bounded wait, with an error that clients retry.
  */
 
 import type { NodeId } from '../../base/ids.ts'
@@ -18,7 +18,7 @@ import { type StatePart, StateTopic } from './state-topic.ts'
 export interface LoadedPart extends StatePart {
   readonly isLoaded: boolean
   readonly isClosed: boolean
-  /** What nobody uses any more goes. */
+  /** Deletes state that has been unused for longer than its retention. */
   expire(): void
 }
 
@@ -27,17 +27,17 @@ export interface StateHomeParts<P extends LoadedPart> {
   readonly clock: Clock
   readonly topicName: string
   readonly partitions: number
-  /** Where there are nodes enough; bounded by their number. */
+  /** The desired replication factor. The actual one is limited by the number of nodes. */
   readonly replicationFactor: number
-  /** Null: the default of all topics. */
+  /** Null to use the default for all topics. */
   readonly minInsyncReplicas: number | null
   readonly configs: ReadonlyMap<string, string>
   readonly newPart: (topic: Topic, index: number, isOurs: () => boolean) => P
-  /** How long a request waits for its part to be loaded, or for the topic. */
+  /** How long a request waits for its shard to load, or for the topic to be created. */
   readonly loadWaitMs: number
-  /** Requests that wait for that at a time; beyond that they are sent away. */
+  /** The maximum number of requests that wait for a shard to load. Further requests fail without waiting. */
   readonly waitingMax: number
-  /** How often what has expired is looked for. */
+  /** The interval between checks for expired state. */
   readonly expiryCheckMs: number
   readonly fail: (error: unknown) => void
 }
@@ -55,7 +55,7 @@ export class StateHome<P extends LoadedPart> {
   #hasChanged = false
   #isClosed = false
 
-  /** Begins to load what there is. */
+  /** Starts loading the partitions that this node leads, if the topic exists. */
   constructor(parts: StateHomeParts<P>) {
     this.#parts = parts
     parts.storage.health?.expectReplicas(parts.topicName, parts.replicationFactor)
@@ -63,12 +63,12 @@ export class StateHome<P extends LoadedPart> {
     this.follow()
   }
 
-  /** Whether anybody has such state yet, as far as this node knows. */
+  /** Whether the topic exists, as far as this node knows. */
   get hasTopic(): boolean {
     return this.#topic !== null
   }
 
-  /** The loaded part that a name belongs to; null where there is no topic and none is to be made. */
+  /** The loaded shard that holds `name`. Null if the topic does not exist and `makesTopic` is false. */
   async find(name: string, makesTopic: boolean): Promise<P | null | Refusal> {
     await this.#look()
     if (this.#topic === null && !makesTopic) return null
@@ -76,20 +76,23 @@ export class StateHome<P extends LoadedPart> {
     return topic === null ? 'COORDINATOR_NOT_AVAILABLE' : this.#loaded(topic, partitionFor(name, topic.partitions))
   }
 
-  /** The loaded part of one partition; null where there is none. */
+  /** The loaded shard of one partition. Null if the partition does not exist. */
   async partAt(partition: number): Promise<P | null | Refusal> {
     await this.#look()
     const topic = this.#topic
     return topic === null || partition >= topic.partitions ? null : this.#loaded(topic, partition)
   }
 
-  /** The partition that a name belongs to. Makes the topic where there is none; null: not for the moment. */
+  /** The partition that `name` maps to. Creates the topic if needed. Returns null if the topic is not available yet. */
   async partitionOf(name: string): Promise<number | null> {
     const topic = await this.#need()
     return topic === null ? null : partitionFor(name, topic.partitions)
   }
 
-  /** The partition that a name belongs to, and its leader epoch: the coordinator's term. Null where there is none yet. */
+  /**
+   * The partition that `name` maps to, and its leader epoch, which is the coordinator epoch. Null if the topic does not
+   * exist yet.
+   */
   termOf(name: string): { readonly partition: number; readonly epoch: number } | null {
     const topic = this.#topic
     if (topic === null) return null
@@ -97,17 +100,20 @@ export class StateHome<P extends LoadedPart> {
     return { partition, epoch: topic.epochOf(partition) }
   }
 
-  /** What came of `find`, at the moment in which it is used: leadership may have ended since. What is told then is the newest that there is. */
+  /**
+   * Checks a result of `find` again at the moment of use, because leadership may have ended since. A shard that passes
+   * has the latest state.
+   */
   current(found: P | null | Refusal): P | null | Refusal {
     if (typeof found === 'string') return found
-    // What it remembers may be old: another node can have taken over without its hearing of that.
+    // Without a lease the shard's state may be stale: another node may have taken over without this node knowing.
     if (this.#isClosed || !this.#parts.storage.isLeased) return 'COORDINATOR_NOT_AVAILABLE'
     if (found === null) return null
     if (found.isClosed) return 'NOT_COORDINATOR'
     return found.isLoaded ? found : 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
-  /** Who coordinates what has that name; -1 where nobody does, or nobody has yet. */
+  /** The node that coordinates `name`, or -1 if there is no coordinator at present. */
   coordinatorOf(name: string): NodeId {
     const topic = this.#topic
     return topic === null ? (-1 as NodeId) : topic.leaderOf(partitionFor(name, topic.partitions))
@@ -117,13 +123,13 @@ export class StateHome<P extends LoadedPart> {
     return this.#topic?.all().map(({ part }) => part) ?? []
   }
 
-  /** Waits until all parts that this node leads are loaded, as far as that is soon. */
+  /** Waits up to `loadWaitMs` until all shards that this node leads are loaded. */
   async untilLoaded(): Promise<void> {
     const loading = this.#topic?.all().map(each => each.loading.promise) ?? []
     await this.#patiently(Promise.all(loading).then(() => 'settled'))
   }
 
-  /** The metadata changed: leaders may have moved, nodes come. */
+  /** Handles a metadata change: leaders may have moved, or nodes may have joined. */
   follow(): void {
     if (this.#isClosed) return
     const topic = this.#topic === null ? this.#parts.storage.topicByName(this.#parts.topicName) : undefined
@@ -132,7 +138,7 @@ export class StateHome<P extends LoadedPart> {
     this.#fit().catch(this.#parts.fail)
   }
 
-  /** Answers all that waits; what is being written is waited for, as far as the log answers. */
+  /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#unsubscribe()
@@ -140,7 +146,7 @@ export class StateHome<P extends LoadedPart> {
     await this.#topic?.close()
   }
 
-  /** Another node may have made it. */
+  /** Catches up on the metadata if the topic is unknown here, because another node may have created it. */
   async #look(): Promise<void> {
     if (this.#topic !== null || this.#isClosed) return
     await this.#parts.storage.catchUp()
@@ -162,8 +168,9 @@ export class StateHome<P extends LoadedPart> {
   }
 
   /**
-   * Gives the topic the replicas, and then the condition on them, that there are nodes for now. The controller's node sees to it; what is
-   * refused, or without a majority, is tried again when something changes.
+   * Raises the topic's replication factor, and then its `min.insync.replicas`, as far as the current nodes allow. Only
+   * the controller's node does this. A change that is refused or finds no quorum is retried at the next metadata
+   * change.
    */
   async #fit(): Promise<void> {
     this.#hasChanged = true
@@ -203,14 +210,15 @@ export class StateHome<P extends LoadedPart> {
   }
 
   /**
-   * One step towards no more replicas than the nodes that a drain leaves; false where there is none to take. Only a drain lowers them:
-   * after a loss or a restore, the missing nodes are expected back.
+   * Takes one step towards no more replicas than the nodes that remain after a drain. Returns false if no step is
+   * needed. Only a drain lowers the replication factor: after a node loss or a restore, the missing nodes are expected
+   * to return.
    */
   async #shrink({ id, version, configs, settings, replicationFactor, partitions }: Topic): Promise<boolean> {
     const { storage, minInsyncReplicas } = this.#parts
     if (!storage.nodes().some(({ state }) => state === 'draining')) return false
     const left = stayingStorageCount(storage.nodes())
-    // This goes first, or writes would be refused in between.
+    // Lower `min.insync.replicas` first, or writes would be refused between the two changes.
     if (minInsyncReplicas !== null && settings.isMinInsyncSet && settings.minInsyncReplicas > left) {
       await storage.configureTopic(id, version, new Map(configs).set(minInsyncConfig, String(left)))
     } else if (replicationFactor > left) await storage.replicate(id, left)
@@ -219,14 +227,20 @@ export class StateHome<P extends LoadedPart> {
     return true
   }
 
-  /** A cluster that is restored from its store has one node, on which the min.insync.replicas of several would refuse every write. */
+  /**
+   * Removes the topic's `min.insync.replicas`. A cluster restored from the object store has one node, on which a value
+   * above 1 would refuse every write.
+   */
   async #fitOneNode({ id, version, configs, replicationFactor }: Topic): Promise<void> {
     const { storage, minInsyncReplicas } = this.#parts
     if (minInsyncReplicas === null || replicationFactor === 1 || Number(configs.get(minInsyncConfig) ?? 1) === 1) return
     await storage.configureTopic(id, version, new Map([...configs].filter(([name]) => name !== minInsyncConfig)))
   }
 
-  /** Null where the topic needs no config of its own. A 1 that was asked for needs one, or three replicas would make it 2. */
+  /**
+   * The `min.insync.replicas` to set on the topic, or null if the default fits. A configured 1 must be set explicitly,
+   * because with three replicas the default is 2.
+   */
   #minInsyncOf(replicas: number): number | null {
     const wanted = this.#parts.minInsyncReplicas
     if (wanted === null || replicas < (wanted === 1 ? 3 : 2)) return null
@@ -247,7 +261,7 @@ export class StateHome<P extends LoadedPart> {
     }
   }
 
-  /** Two who need the topic at once meet here. */
+  /** Creates the topic. Concurrent callers share one attempt. */
   #made(): Promise<StateTopic<P> | 'nowhere'> {
     this.#making ??= this.#make()
       .catch(error => {
@@ -294,12 +308,12 @@ export class StateHome<P extends LoadedPart> {
   }
 }
 
-/** Which partition of a coordinator's topic a name belongs to: Kafka's rule, by the hash that Java gives a string. */
+/** Maps a name to a partition of a coordinator's topic as Kafka does, by Java's `String.hashCode`. */
 export function partitionFor(name: string, partitions: number): number {
   let hash = 0
   for (let i = 0; i < name.length; i++) hash = (Math.imul(31, hash) + name.charCodeAt(i)) | 0
   return (hash === intMin ? 0 : Math.abs(hash)) % partitions
 }
 
-/** It has no positive counterpart; Kafka takes 0 for it. */
+/** The lowest int32 has no positive counterpart; Kafka uses 0 as its absolute value. */
 const intMin = -(2 ** 31)

@@ -1,6 +1,6 @@
 /**
- * AddPartitionsToTxn: what a transaction is about to write to is durable before the first record is there, so that whoever finishes the
- * transaction knows where its markers belong.
+ * Handles AddPartitionsToTxn. A transaction's partitions are durable before its first record reaches them, so the
+ * coordinator that completes the transaction knows where to send the markers.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { RequestNumber } from './events.ts'
@@ -54,12 +54,12 @@ function refusalOf(transaction: Transaction, asked: AddPartitionsRequest): Kafka
   const { producerId, producerEpoch, verifyOnly } = asked
   if (stored === null) return writing === null ? 'INVALID_PRODUCER_ID_MAPPING' : 'CONCURRENT_TRANSACTIONS'
   const isBusy = writing !== null || isDecided(transaction)
-  // Who ended the transaction may know its next identity before that is durable here.
+  // A producer that ended its transaction may know its next id and epoch before they are durable here.
   if (producerId !== stored.producerId) return isBusy ? 'CONCURRENT_TRANSACTIONS' : 'INVALID_PRODUCER_ID_MAPPING'
   if (producerEpoch !== stored.producerEpoch || producerEpoch === epochMax) {
     return isBusy ? 'CONCURRENT_TRANSACTIONS' : 'PRODUCER_FENCED'
   }
-  // What is in the transaction stays in it while more is added: nobody who only asks has to wait for that.
+  // A pending add never removes partitions from the transaction, so a verify-only request need not wait for it.
   if (isDecided(transaction) || (writing !== null && !verifyOnly)) return 'CONCURRENT_TRANSACTIONS'
   return 'NONE'
 }

@@ -1,6 +1,7 @@
 /**
- * Which transactions of each producer were committed, as far as one of the coordinators' logs tells. A restore asks, where partitions came back without
- * the markers; later transactions of the same producer may have followed, and so all count, not only the newest.
+ * Records which transactions of each producer were committed, according to one partition of `__transaction_state`. It
+ * is queried after a restore, for partitions that came back without their markers. The producer may have run later
+ * transactions, so all commits are kept, not only the newest.
  */
 import type { EndedTransaction } from '../../objects/holes.ts'
 import { epochMax } from './state.ts'
@@ -11,16 +12,16 @@ interface Commit {
   readonly producerEpoch: number
   readonly version: number
   readonly startMs: number
-  /** When all had their markers; null as long as nothing else is known of the producer. */
+  /** When all partitions had their markers. Null until a later record of the producer is seen. */
   untilMs: number | null
 }
 
 export class CommitHistory {
   readonly #commits = new Map<number, Commit[]>()
-  /** So far the log tells all. What came later may have ended this or that way. */
+  /** The time up to which the log is complete. The outcome of anything later is unknown. */
   #latestMs = 0
 
-  /** In the order of the log. */
+  /** Must be called in log order. */
   note(stored: StoredTransaction): void {
     this.#latestMs = Math.max(this.#latestMs, stored.updatedMs)
     this.#note(stored.producerId, stored)
@@ -41,7 +42,7 @@ export class CommitHistory {
     const last = known.at(-1)
     if (last?.untilMs === null) last.untilMs = updatedMs
     const isDecision = state === 'PrepareCommit'
-    // What was decided before is known already, unless the log was written anew since.
+    // A CompleteCommit is already known from its PrepareCommit, unless a rewrite of the log has dropped that record.
     if (!isDecision && (state !== 'CompleteCommit' || last?.startMs === startMs)) return
     const untilMs = isDecision ? null : updatedMs
     known.push({ producerId, producerEpoch, version, startMs, untilMs })

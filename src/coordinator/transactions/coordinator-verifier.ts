@@ -1,6 +1,6 @@
 /**
- * Asks a transaction's coordinator about partitions. What a producer writes to many partitions at once is one question: while one of its is
- * under way, the others gather for the next.
+ * Verifies with the transaction coordinator that partitions belong to a transaction, or adds them. Checks are batched
+ * by producer: while one request is in flight, further partitions are collected for the next.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Forwarder } from '../../engine/api/forward.ts'
@@ -16,7 +16,7 @@ export interface AskingVerifierParts {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly transactions: Pick<TransactionCoordinator, 'coordinatorOf' | 'addPartitions'>
-  /** Null for a node that never has others. */
+  /** Null on a standalone broker. */
   readonly forwarder: Pick<Forwarder, 'ask'> | null
 }
 
@@ -27,12 +27,12 @@ interface Asked {
 }
 
 const waitMsMax = 5_000
-/** Questions that wait for their answer; beyond that producers are told to come again. */
+/** The maximum number of pending checks. Beyond it, producers get a retriable error. */
 const waitingMax = 100_000
 
 export class AskingVerifier implements TransactionVerifier {
   readonly #parts: AskingVerifierParts
-  /** By producer: what comes while a question of its is under way. */
+  /** By producer: the checks that arrive while a request for that producer is in flight. */
   readonly #gathering = new Map<string, Asked[]>()
   #waiting = 0
 
@@ -63,7 +63,7 @@ export class AskingVerifier implements TransactionVerifier {
   }
 
   async #pump(key: string): Promise<void> {
-    // What is asked for in the same turn goes together.
+    // Yield once, so that checks made in the same tick share a request.
     await null
     for (;;) {
       const asked = this.#gathering.get(key) ?? []
@@ -127,8 +127,8 @@ function errorOf(results: Results, { topic, partition }: TopicPartition): KafkaE
 }
 
 /**
- * Not all producers know the coordinator's errors in this place. They come again after NOT_ENOUGH_REPLICAS, and do not ask for new metadata
- * first.
+ * Maps coordinator errors to errors that all producers understand in a Produce response. Producers retry after
+ * NOT_ENOUGH_REPLICAS without refreshing their metadata first.
  */
 function forProducer(error: KafkaErrorName): KafkaErrorName {
   if (coordinatorMoved.has(error)) return 'NOT_ENOUGH_REPLICAS'

@@ -1,12 +1,12 @@
 /**
- * The coordinator of transactions: answers for the transactional ids whose partition of `__transaction_state` this node leads, and makes
- * that topic when it is first needed. Of others it says so.
+ * The transaction coordinator. It serves the transactional ids whose partition of `__transaction_state` this node
+ * leads, and creates that topic on first use. For other ids it responds with NOT_COORDINATOR.
  *
- * Where Kafka says CONCURRENT_TRANSACTIONS because the end of a transaction is still on its way into the partitions, and lets clients come
- * again, the request waits here for a moment: that is sooner.
+ * While the previous transaction's markers are still being written, Kafka responds with CONCURRENT_TRANSACTIONS and the
+ * client retries. Here the request waits briefly instead, which is faster.
  *
- * Everything resolves: with an answer, or after a bounded wait with an error that clients take for a reason to try again. A rejection is a
- * broken invariant or a broken disk, and the process must stop.
+ * Every call resolves, either with a response or, after a bounded wait, with an error that clients retry. A rejection
+ * means a broken invariant or a disk failure, and the process must stop.
  */
 
 import type { NodeId, Offset } from '../../base/ids.ts'
@@ -58,28 +58,28 @@ export interface TransactionCoordinatorParts {
   readonly configs: BrokerConfigs
   readonly producerIds: Pick<ProducerIds, 'next'>
   readonly markers: Pick<MarkerWriter, 'write'>
-  /** Null for a node that never has others. */
+  /** Null on a standalone broker. */
   readonly forwarder: Forwarder | null
-  /** What a person should hear of: something in the log of transactions is lost or odd. */
+  /** Reports lost or unexpected data in `__transaction_state` to the operator. */
   readonly onReport?: (what: string) => void
   readonly onEvent?: (event: BrokerEvent) => void
-  /** An invariant is broken, or the disk: the process must stop. */
+  /** Called on a broken invariant or a disk failure. The process must stop. */
   readonly onFatal?: (error: unknown) => void
-  /** Other than the defaults, for tests and the simulator. */
+  /** Overrides the default limits, for tests and the simulator. */
   readonly bounds?: Partial<TransactionBounds>
 }
 
 export interface TransactionBounds {
-  /** A partition of the topic is never rewritten while its log is shorter. */
+  /** A partition of `__transaction_state` is never rewritten while its log is smaller than this. */
   readonly rewriteBytesMin: number
   readonly rewriteBatchBytes: number
   /** How long a request waits for its partition to be loaded. */
   readonly loadWaitMs: number
-  /** How long a request waits for the transaction before to be over. */
+  /** How long a request waits for the previous transaction to complete. */
   readonly patienceMs: number
-  /** Requests that wait at a time; beyond that they are sent away. */
+  /** The maximum number of waiting requests. Further requests are refused. */
   readonly waitingMax: number
-  /** Transactional ids that this node remembers; beyond that no new one begins until some expire. */
+  /** The maximum number of transactional ids on this node. At this limit new ids are refused until some expire. */
   readonly idsMax: number
   readonly expiryCheckMs: number
 }
@@ -103,7 +103,10 @@ export class TransactionCoordinator implements AsyncDisposable {
   readonly #requests: OpenRequests<TransactionAnswer>
   #closing: Promise<void> | null = null
 
-  /** Begins to load what there is, and goes on with what was decided. */
+  /**
+   * Starts loading the partitions that this node leads, and resumes the transactions that were decided but not
+   * completed.
+   */
   constructor(parts: TransactionCoordinatorParts) {
     this.#parts = parts
     this.#requests = new OpenRequests(error => parts.onFatal?.(error))
@@ -124,7 +127,8 @@ export class TransactionCoordinator implements AsyncDisposable {
       partitions: settings.transactionTopicPartitions,
       replicationFactor: settings.transactionTopicReplicationFactor,
       minInsyncReplicas: settings.transactionTopicMinInsyncReplicas,
-      // Nothing expires by age: what does not hold any more is left behind by rewriting (`coordinators/state-log.ts`).
+      // No record expires by age. Obsolete records are dropped when the log is rewritten
+      // (`coordinator/state/state-log.ts`).
       configs: new Map([
         ['cleanup.policy', 'compact'],
         ['compression.type', 'producer'],
@@ -138,19 +142,25 @@ export class TransactionCoordinator implements AsyncDisposable {
     })
   }
 
-  /** Whether this node coordinates the transactional id, and is ready to; NOT_COORDINATOR where another does. */
+  /**
+   * Returns NONE if this node coordinates the transactional id and is ready, and NOT_COORDINATOR if another node
+   * coordinates it.
+   */
   async find(transactionalId: string): Promise<KafkaErrorName> {
     const part = this.#home.current(await this.#part(transactionalId, true))
     if (typeof part !== 'string') return 'NONE'
     return part === 'NOT_COORDINATOR' ? part : 'COORDINATOR_NOT_AVAILABLE'
   }
 
-  /** Who coordinates it; -1 where nobody does, or nobody has yet. */
+  /** The node that coordinates the transactional id, or -1 if there is no coordinator at present. */
   coordinatorOf(transactionalId: string): NodeId {
     return this.#home.coordinatorOf(transactionalId)
   }
 
-  /** An id and an epoch for a producer, whose predecessors are fenced. */
+  /**
+   * Handles InitProducerId: assigns a producer id and epoch, and fences earlier producers with the same transactional
+   * id.
+   */
   async init(init: InitRequest): Promise<InitAnswer> {
     const { transactionalId } = init
     const answer = await this.#tell(transactionalId, true, (request, freshId) => ({
@@ -162,13 +172,16 @@ export class TransactionCoordinator implements AsyncDisposable {
     return typeof answer === 'string' ? { error: answer, producerId: -1, producerEpoch: -1 } : (answer as InitAnswer)
   }
 
-  /** Adds partitions to a transaction, which begins with the first; or asks whether they belong to it. */
+  /**
+   * Adds partitions to a transaction, which starts with its first partition. With `verifyOnly`, only checks that they
+   * belong to it.
+   */
   async addPartitions(add: AddPartitionsRequest): Promise<AddPartitionsAnswer> {
     const answer = await this.#tell(add.transactionalId, false, request => ({ do: 'add', request, add }))
     return typeof answer === 'string' ? { errors: add.partitions.map(() => answer) } : (answer as AddPartitionsAnswer)
   }
 
-  /** Answered when the decision is durable; its markers are on their way then. */
+  /** Handles EndTxn. Resolves when the decision is durable, without waiting for the markers. */
   async end(end: EndRequest): Promise<EndAnswer> {
     const { transactionalId } = end
     const answer = await this.#tell(transactionalId, false, (request, freshId) => ({
@@ -187,7 +200,10 @@ export class TransactionCoordinator implements AsyncDisposable {
     return describeTransaction(transactionalId, transaction, error)
   }
 
-  /** This node's transactions, as far as they can be told of; with an error when some are not loaded yet. */
+  /**
+   * Lists the transactions that this node coordinates. Fails with COORDINATOR_LOAD_IN_PROGRESS if some partitions are
+   * not loaded yet.
+   */
   async list(
     filter: ListFilter,
   ): Promise<{ readonly error: KafkaErrorName; readonly found: readonly ListedTransaction[] }> {
@@ -200,7 +216,10 @@ export class TransactionCoordinator implements AsyncDisposable {
     return { error: 'NONE', found }
   }
 
-  /** Of transactions that a restore left open, as far as this node coordinates them; null where it does not know yet. */
+  /**
+   * For each transaction that a restore left open, whether a log that this node leads records its commit. Null if this
+   * node cannot tell yet.
+   */
   async areCommitted(logs: readonly LedLog[], left: readonly EndedTransaction[]): Promise<readonly boolean[] | null> {
     await this.#home.untilLoaded()
     const parts = this.#partsWith(logs)
@@ -212,7 +231,10 @@ export class TransactionCoordinator implements AsyncDisposable {
     return transactions === undefined ? null : fatesOf(transactions, open)
   }
 
-  /** Null unless this node coordinates all of `logs`, in these epochs or later ones: a former coordinator cannot deny a transaction. */
+  /**
+   * Returns this node's shards, or null unless it coordinates all of `logs` in these epochs or later ones. A former
+   * coordinator must not report a transaction as unknown.
+   */
   #partsWith(logs: readonly LedLog[]): readonly TransactionPart[] | null {
     const parts = this.#home.all()
     if (this.#closing !== null || !parts.every(part => part.isLoaded && !part.isClosed)) return null
@@ -220,12 +242,12 @@ export class TransactionCoordinator implements AsyncDisposable {
     return logs.every(({ index, leaderEpoch }) => (epochs.get(index) ?? -1) >= leaderEpoch) ? parts : null
   }
 
-  /** Puts a marker into a partition that this node leads. */
+  /** Writes a marker to a partition that this node leads. */
   writeMarker(place: TopicPartition, marker: TransactionMarker): Promise<KafkaErrorName> {
     return this.#parts.markers.write(place, marker)
   }
 
-  /** Answers all that waits; what is being written is waited for, as far as the log answers. */
+  /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -249,7 +271,10 @@ export class TransactionCoordinator implements AsyncDisposable {
     return part
   }
 
-  /** The answer, after a moment of patience where the transaction before is not over. */
+  /**
+   * Delivers a request to the transaction's core and returns the response. On CONCURRENT_TRANSACTIONS, waits and
+   * retries for up to `patienceMs`.
+   */
   async #tell(
     transactionalId: string,
     makesTopic: boolean,

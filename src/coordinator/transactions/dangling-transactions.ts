@@ -1,7 +1,8 @@
 /**
- * After a restore from the object store: partitions may have come back without the end of transactions whose records they have. Nobody would
- * end them, as their coordinators have gone on or know nothing of them, and readers of committed records would wait for ever. The leader of
- * each partition ends them: with a commit where a coordinator's log says so, else with an abort.
+ * Ends the transactions that a restore from the object store left open. A restored partition may have a transaction's
+ * records but not its marker. The coordinator has moved on or does not know the transaction, so it would never send the
+ * marker, and `read_committed` consumers would wait forever. Each partition's leader therefore writes the marker: a
+ * commit if a coordinator's log records one, and an abort otherwise.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
@@ -20,7 +21,7 @@ export interface LeftOpenParts {
   readonly clock: Clock
   readonly markers: Pick<MarkerWriter, 'write'>
   readonly transactions: Pick<TransactionCoordinator, 'areCommitted'>
-  /** Null for a node that never has others. */
+  /** Null on a standalone broker. */
   readonly forwarder: Pick<Forwarder, 'askNode'> | null
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
@@ -28,7 +29,7 @@ export interface LeftOpenParts {
 
 export const ledLogs = array(struct({ index: int32, leaderEpoch: int32 }))
 
-/** The partitions of the coordinators' topic by their leader, which is -1 for those without one. */
+/** The partitions of `__transaction_state`, grouped by leader. Partitions without a leader are listed under -1. */
 export function logsByNode(storage: Storage): [NodeId, LedLog[]][] {
   const byNode = Map.groupBy(storage.topicByName(transactionTopicName)?.partitions ?? [], ({ leader }) => leader)
   return Array.from(byNode, ([nodeId, led]) => [nodeId, led.map(({ index, leaderEpoch }) => ({ index, leaderEpoch }))])
@@ -42,7 +43,9 @@ const request = message({
     logs: tagged(0, 0, ledLogs, []),
   },
 })
-/** One each, in order; an error where this node cannot say yet. */
+/**
+ * `areCommitted` has one entry for each transaction, in request order. `errorCode` is set if the node cannot tell yet.
+ */
 const response = message({
   name: 'TransactionOutcomesResponse',
   ...peerTable('transactionOutcomes'),
@@ -57,7 +60,7 @@ const answerMsMax = 5_000
 export class LeftOpen {
   readonly #parts: LeftOpenParts
   readonly #unsubscribe: () => void
-  /** In which leader epoch nothing was left open any more. */
+  /** For each partition, the leader epoch in which it was found to have no dangling transactions left. */
   readonly #done = new WeakMap<PartitionStore, number>()
   #timer: Timer | null = null
   #isLooking = false
@@ -75,7 +78,7 @@ export class LeftOpen {
     this.#timer?.cancel()
   }
 
-  /** Only in a cluster that was restored there is anything to do. */
+  /** Schedules a scan if the cluster was restored. Other clusters need none. */
   #follow(): void {
     const { history, topics } = this.#parts.storage
     if (history === undefined || this.#isClosed || this.#timer !== null || this.#isLooking) return
@@ -96,7 +99,7 @@ export class LeftOpen {
     })
   }
 
-  /** Whether nothing is left of what this node leads. */
+  /** Ends the dangling transactions in the partitions that this node leads. Returns true if none is left. */
   async #look(): Promise<boolean> {
     const { storage } = this.#parts
     let isDone = true
@@ -104,7 +107,7 @@ export class LeftOpen {
       for (const partition of topic.partitions) {
         if (partition.leader !== storage.nodeId || this.#done.get(partition) === partition.leaderEpoch) continue
         const { leaderEpoch } = partition
-        // Before it knows its producers it tells no last stable offset, and no open transaction either.
+        // Until a leader has its producer state, it reports neither a last stable offset nor open transactions.
         const isKnown = partition.isReady && partition.lastStableOffset !== null
         const isEnded = isKnown && (await this.#endIn(topic, partition))
         if (isEnded) this.#done.set(partition, leaderEpoch)
@@ -144,7 +147,7 @@ export class LeftOpen {
     return true
   }
 
-  /** Null: not all who may know can say yet. */
+  /** Asks all coordinators whether each transaction was committed. Returns null if any of them cannot tell yet. */
   async #areCommitted(left: readonly ActiveProducer[]): Promise<readonly boolean[] | null> {
     const { storage, transactions, forwarder } = this.#parts
     const asked = left.map(({ producerId, producerEpoch, lastTimestampMs: openMs }) => {

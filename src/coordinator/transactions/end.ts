@@ -1,8 +1,9 @@
 /**
- * EndTxn. The client is answered as soon as the decision is durable; the markers follow.
+ * Handles EndTxn. The client gets its response as soon as the decision is durable; the markers follow.
  *
- * By `transaction.version` 2 the marker has a higher epoch than the transaction's records, and the next transaction begins with that:
- * nothing that is late can reach into it. A request with the epoch before the present one is a repetition then.
+ * With `transaction.version` 2 the marker has a higher epoch than the transaction's records, and the next transaction
+ * uses that epoch. Delayed requests therefore cannot enter the next transaction, and an EndTxn with the previous epoch
+ * is a retry.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -25,20 +26,20 @@ export function end(turn: Turn, request: RequestNumber, asked: EndRequest, fresh
   } else if (outcome === 'NONE') {
     answerIdentity(turn, request, 'NONE', asked.raisesEpoch ? stored : nobody)
   } else {
-    // What is being written may be what it repeats: then it is told so when that is durable.
+    // The request may be a retry of the decision that is being written. It then succeeds once that write is durable.
     answerIdentity(turn, request, writing === null ? outcome : 'CONCURRENT_TRANSACTIONS')
   }
 }
 
 type Judgement = 'decide' | KafkaErrorName
 
-/** By `transaction.version` 2. */
+/** Validates an EndTxn under `transaction.version` 2. */
 function judge(stored: StoredTransaction, asked: EndRequest): Judgement {
   const { isCommit } = asked
   if (followsDecided(stored, asked)) return 'CONCURRENT_TRANSACTIONS'
   const isRepeated = repeats(stored, asked)
   if (asked.producerId !== stored.producerId && !isRepeated) return 'INVALID_PRODUCER_ID_MAPPING'
-  // No producer has the highest epoch, nor is it told of it.
+  // The maximum epoch is never given to a producer or sent in a response.
   if (stored.producerEpoch === epochMax && !isDecidedState(stored)) return 'PRODUCER_FENCED'
   const isPresent = asked.producerId === stored.producerId && asked.producerEpoch === stored.producerEpoch
   switch (stored.state) {
@@ -55,7 +56,7 @@ function judge(stored: StoredTransaction, asked: EndRequest): Judgement {
     case 'CompleteAbort':
       if (isRepeated) return isCommit === (stored.state === 'CompleteCommit') ? 'NONE' : 'INVALID_TXN_STATE'
       if (!isPresent) return 'PRODUCER_FENCED'
-      // To abort what wrote nothing is allowed: the producer may not know whether anything of it arrived.
+      // Aborting an empty transaction is allowed, because the producer may not know whether any of its writes arrived.
       return isCommit ? 'INVALID_TXN_STATE' : 'decide'
   }
 }
@@ -64,20 +65,26 @@ function isDecidedState({ state }: StoredTransaction): boolean {
   return state === 'PrepareCommit' || state === 'PrepareAbort'
 }
 
-/** Whether the request is about the transaction after a decided one: the producer learns its next identity before the markers are written. */
+/**
+ * Whether the request is for the transaction that follows a decided one. This happens because the producer learns its
+ * next id and epoch before the markers are written.
+ */
 function followsDecided(stored: StoredTransaction, { producerId, producerEpoch }: ProducerIdentity): boolean {
   if (!isDecidedState(stored) || producerEpoch === epochMax) return false
   const next = identityAfter(stored)
   return producerId === next.producerId && producerEpoch === next.producerEpoch
 }
 
-/** Whether it ended the newest transaction, and missed the answer. */
+/** Whether the request is a retry: the producer ended the latest transaction and missed the response. */
 function repeats(stored: StoredTransaction, { producerId, producerEpoch }: ProducerIdentity): boolean {
   if (producerId === stored.producerId) return producerEpoch === stored.producerEpoch - 1
   return producerId === stored.previousProducerId && producerEpoch === epochMax - 1 && stored.producerEpoch === 0
 }
 
-/** Before `transaction.version` 2: the producer keeps its epoch, and nothing tells a repetition from the next request. */
+/**
+ * Validates an EndTxn before `transaction.version` 2. The producer keeps its epoch, so a retry looks the same as a new
+ * request.
+ */
 function judgeByEpoch(stored: StoredTransaction, asked: EndRequest): Judgement {
   if (asked.producerId !== stored.producerId) return 'INVALID_PRODUCER_ID_MAPPING'
   if (asked.producerEpoch !== stored.producerEpoch || asked.producerEpoch === epochMax) return 'PRODUCER_FENCED'
@@ -132,7 +139,7 @@ export function decided(
   }
 }
 
-/** Who goes on when a decided transaction is complete. */
+/** The producer id and epoch that apply once a decided transaction is complete. */
 export function identityAfter({ producerId, producerEpoch, nextProducerId }: StoredTransaction): ProducerIdentity {
   return nextProducerId < 0 ? { producerId, producerEpoch } : { producerId: nextProducerId, producerEpoch: 0 }
 }

@@ -1,15 +1,17 @@
 /**
- * The door of a transaction's core: what may happen to a transactional id (`TransactionEvent`) and what it wants done
- * (`TransactionEffect`). `stepTransaction` turns one into the others; nothing else goes in or out.
+ * The interface of a transaction's core: the events for a transactional id (`TransactionEvent`) and the effects that
+ * the driver must perform (`TransactionEffect`). `stepTransaction` turns an event into effects; the core has no other
+ * input or output.
  *
- * The driver's part of the contract:
+ * The contract with the driver:
  *
- * - Every request gets exactly one answer, in the step it came in or in a later one.
- * - One `write` is under way at a time. `written` tells what became of it: NONE when it is durable.
- * - `mark` goes on until each partition has the marker, or is gone; of each `marked` tells once.
- * - `freshId` is a producer id that nobody has, drawn where `wantsFreshId` says so. Left over, it is forgotten.
- * - `time` comes when `nextDeadlineMs` is reached (sooner and later is fine), `expire` now and then.
- * - After every step: a transactional id of which nothing `isKept` is forgotten.
+ * - Every request gets exactly one response, in the step in which it arrives or in a later one.
+ * - One `write` is in flight at a time. `written` reports its outcome, which is NONE if it is durable.
+ * - `mark` is retried until each partition has the marker or is deleted. `marked` is reported once for each partition.
+ * - `freshId` is an unused producer id, allocated if `wantsFreshId` returns true. If the core does not use it, it is
+ *   discarded.
+ * - `time` is sent when `nextDeadlineMs` is reached (earlier or later is harmless). `expire` is sent periodically.
+ * - After every step, the driver forgets a transactional id for which `isKept` is false.
  */
 
 import type { Moment } from '../../engine/api/deadline.ts'
@@ -30,7 +32,7 @@ import type { StoredTransaction } from './transaction-record.ts'
 
 export type { Moment }
 
-/** Names a request of the driver's; the core only hands it back. */
+/** The driver's id for a request. The core only passes it back. */
 export type RequestNumber = number
 
 export type TransactionEvent = { readonly at: Moment } & (
@@ -45,19 +47,19 @@ export type TransactionEvent = { readonly at: Moment } & (
   | { readonly do: 'written'; readonly error: KafkaErrorName }
   | { readonly do: 'marked'; readonly partition: TopicPartition }
   /**
-   * The newest record of the log has been applied: what was prepared is finished, the clock of what runs goes on. `isTorn`: records of
-   * the running transaction may be lost with a disk; it is aborted.
+   * The whole log has been applied. A prepared transaction is now completed, and the timeout of an ongoing one resumes.
+   * If `isTorn`, records of the ongoing transaction may have been lost with a disk, so it is aborted.
    */
   | { readonly do: 'loaded'; readonly isTorn: boolean }
   | { readonly do: 'time' }
   | { readonly do: 'expire' }
-  /** The node stops, or another coordinates the id now: all that waits is answered with `error`; so is what still comes. */
+  /** The node is stopping, or another node now coordinates the id. All waiting and later requests fail with `error`. */
   | { readonly do: 'close'; readonly error: KafkaErrorName }
 )
 
 export type TransactionAnswer = InitAnswer | AddPartitionsAnswer | EndAnswer
 
-/** How a transaction ends: the same for all of its partitions. */
+/** The outcome of a transaction, which is the same for all of its partitions. */
 export interface Decision extends ProducerIdentity {
   readonly isCommit: boolean
   readonly transactionVersion: number

@@ -1,10 +1,11 @@
 /**
- * Ends the transactions of this node's partitions that no coordinator will end, and names in health those that stay open all the same.
- * An accepted loss leaves them behind, whichever way it was accepted: the coordinator's log has lost the transaction, or the partition
- * has lost its marker.
+ * Ends the transactions in this node's partitions that no coordinator will end, and reports a health problem for those
+ * that stay open anyway. Any kind of accepted data loss can leave such transactions: either the coordinator's log has
+ * lost the transaction, or the partition has lost its marker.
  *
- * A coordinator has a partition in a transaction from before its first batch there until after its marker. So a transaction that is open
- * before and after every coordinator has denied it is hanging. It is committed if its coordinator still records that, and aborted otherwise.
+ * A coordinator lists a partition in a transaction from before the first batch there until after the marker. So a
+ * transaction is hanging if it is open both before and after every coordinator has reported it as unknown. It is
+ * committed if its coordinator still records a commit, and aborted otherwise.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { forwarding, transactionTopicName } from '../../cluster/commands.ts'
@@ -19,7 +20,7 @@ import type { OpenInPartition, TransactionFate } from './queries.ts'
 
 export interface HangingParts extends Omit<LeftOpenParts, 'transactions'> {
   readonly transactions: Pick<TransactionCoordinator, 'fatesOf'>
-  /** `transaction.max.timeout.ms`: stands for the timeout until a coordinator has told it. */
+  /** `transaction.max.timeout.ms`. Assumed as a transaction's timeout until its coordinator reports the real one. */
   readonly timeoutMsMax: number
 }
 
@@ -41,7 +42,10 @@ export const fatesApi = peerApi(
 const scanMs = 5000
 const responseMsMax = 4000
 const askedMax = 1000
-/** Beyond the timeout. The coordinator's abort takes that long only if something is wrong. */
+/**
+ * How long after its timeout an open transaction counts as stuck. The coordinator's abort takes this long only if
+ * something is wrong.
+ */
 const overdueMs = 60_000
 
 interface Watched {
@@ -49,7 +53,7 @@ interface Watched {
   readonly partition: PartitionStore
   readonly producer: ActiveProducer
   readonly leaderEpoch: number
-  /** When this node first saw it open. */
+  /** When this node first saw the transaction open. */
   readonly sinceMs: number
   timeoutMs: number
 }
@@ -152,7 +156,7 @@ export class HangingTransactions {
     return found
   }
 
-  /** One response for each node with coordinators; null where it cannot tell. */
+  /** Asks every node that leads a partition of `__transaction_state`. A node's response is null if it cannot tell. */
   #ask(watched: readonly Watched[]): Promise<(readonly TransactionFate[] | null)[]> {
     const { storage, transactions, forwarder } = this.#parts
     const open = watched.map(({ topic, partition, producer }): OpenInPartition => {

@@ -1,6 +1,6 @@
 /**
- * InitProducerId: a producer comes, or goes on after an error. Whoever had the id before is fenced by a higher epoch, and what it had
- * begun is aborted first.
+ * Handles InitProducerId, which a producer sends at its start or to recover from an error. A higher epoch fences the
+ * previous producer with this transactional id, whose ongoing transaction is aborted first.
  */
 
 import type { RequestNumber } from './events.ts'
@@ -22,7 +22,8 @@ export function init(turn: Turn, request: RequestNumber, asked: InitRequest, fre
   } else if (stored !== null && present !== null && !isKnown(stored, transaction.formerEpoch, present)) {
     answerIdentity(turn, request, 'PRODUCER_FENCED')
   } else if (stored?.state === 'Ongoing') {
-    // A producer that missed an answer has begun nothing since: this is an old request of one that goes on.
+    // A producer that had missed a response could not have begun a transaction since. So an older epoch marks a stale
+    // request from a producer that has moved on.
     if (present !== null && present.producerEpoch !== stored.producerEpoch) {
       answerIdentity(turn, request, 'PRODUCER_FENCED')
     } else {
@@ -34,7 +35,10 @@ export function init(turn: Turn, request: RequestNumber, asked: InitRequest, fre
   }
 }
 
-/** Whether the producer is the one that has the id, or had it before it missed an answer. */
+/**
+ * Whether the request has the current producer id and epoch, or the previous ones because the producer missed a
+ * response.
+ */
 function isKnown(stored: StoredTransaction, formerEpoch: number, present: ProducerIdentity): boolean {
   const { producerId, producerEpoch } = present
   if (producerId === stored.producerId) return producerEpoch === stored.producerEpoch || producerEpoch === formerEpoch
@@ -49,7 +53,8 @@ function begin(
   freshId: number | null,
 ): void {
   const { transaction, at } = turn
-  // The highest epoch is nobody's: who missed an answer gets a new id in its place.
+  // The maximum epoch is never given to a producer. In that case a producer that missed a response gets a new id
+  // instead.
   const missedAnswer =
     present !== null &&
     stored !== null &&
@@ -57,7 +62,7 @@ function begin(
     present.producerEpoch !== stored.producerEpoch
   const isNewId = !missedAnswer && (stored === null || isExhausted(stored.producerEpoch))
   if (isNewId && freshId === null) {
-    // Things have changed since it was asked whether one is needed.
+    // The state has changed since the driver checked whether a new id is needed.
     answerIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
     return
   }

@@ -1,9 +1,9 @@
 /**
- * Brings the markers of decided transactions to the leaders of all their partitions, and does not give up: each is tried until it is
- * written, the topic is gone, or the transaction is another coordinator's.
+ * Sends the markers of decided transactions to the leaders of all their partitions. Each marker is retried until it is
+ * written, the topic is deleted, or the transaction moves to another coordinator.
  *
- * What goes to the same node in the same turn rides in one request. A partition that cannot take its marker holds up nobody: others do
- * not wait for the request that it is in.
+ * Markers for the same node in the same tick share one request. A partition that cannot accept its marker blocks no
+ * later markers, because they do not wait for its request.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
@@ -21,7 +21,7 @@ export interface MarkerSenderParts {
   readonly storage: Pick<Storage, 'topicByName' | 'nodeId'>
   readonly clock: Clock
   readonly writer: Pick<MarkerWriter, 'write'>
-  /** Null for a node that never has others. */
+  /** Null on a standalone broker. */
   readonly forwarder: Pick<Forwarder, 'askNode'> | null
   readonly fail: (error: unknown) => void
 }
@@ -29,7 +29,7 @@ export interface MarkerSenderParts {
 export interface Marking {
   readonly marker: TransactionMarker
   readonly partitions: Partitions
-  /** Whether nobody waits for it any more. */
+  /** Whether the markers are no longer wanted, because the shard that sent them has closed. */
   readonly isOver: () => boolean
   readonly onMarked: (partition: TopicPartition) => void
 }
@@ -39,17 +39,17 @@ interface Errand {
   readonly place: TopicPartition
   attempts: number
   notBeforeMs: number
-  /** Who had it last: when that changes it is tried at once. */
+  /** The partition's leader at the last attempt. A leader change triggers an immediate retry. */
   leader: NodeId
 }
 
-/** Markers in one request. */
+/** The maximum number of markers in one request. */
 const batchMax = 1_000
-/** Requests to one node under way; what is beyond waits for one of them. */
+/** The maximum number of requests in flight to one node. Further markers wait for one of them to finish. */
 const requestsMax = 32
 const answerMsMax = 10_000
 const checkMs = 20
-/** Where much is left, it is looked at less often. */
+/** Retry entries scanned per millisecond of interval, so that a long retry list is scanned less often. */
 const checkedPerMs = 500
 const retryMsMax = 1_000
 
@@ -58,8 +58,8 @@ export class MarkerSender {
   readonly #queues = new Map<NodeId, Errand[]>()
   readonly #requests = new Map<NodeId, number>()
   /**
-   * What did not work, until it is tried again. Like the queues it is as long as decided transactions have partitions, of which each
-   * transactional id has one at a time.
+   * Failed markers that wait for a retry. Like the queues, this list is bounded by the partitions of decided
+   * transactions, and each transactional id has at most one such transaction.
    */
   #later: Errand[] = []
   #timer: Timer | null = null
@@ -69,7 +69,7 @@ export class MarkerSender {
     this.#parts = parts
   }
 
-  /** Partitions without their marker. */
+  /** The number of markers that are queued or wait for a retry. */
   get left(): number {
     let left = this.#later.length
     for (const queue of this.#queues.values()) left += queue.length
@@ -93,7 +93,7 @@ export class MarkerSender {
     if (this.#isClosed || errand.of.isOver()) return
     const store = this.#storeOf(errand)
     if (store === undefined) {
-      // This node knew the topic when it was told of the transaction: it is deleted.
+      // This node knew the topic when it was added to the transaction, so the topic has been deleted since.
       queueMicrotask(() => this.#finish(errand))
       return
     }
@@ -158,7 +158,8 @@ export class MarkerSender {
   }
 
   #settle(errand: Errand, error: KafkaErrorName): void {
-    // A higher epoch is there only after this transaction has ended: some coordinator has marked it.
+    // INVALID_PRODUCER_EPOCH counts as success: the partition has a higher epoch only after some coordinator has
+    // written this transaction's marker.
     if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#finish(errand)
     else this.#retry(errand)
   }

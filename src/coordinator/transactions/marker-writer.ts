@@ -1,6 +1,6 @@
 /**
- * Puts the markers of ended transactions into partitions that this node leads. Who asks again while a marker is on its way waits for that
- * one: a partition without enough replicas gets no pile of them.
+ * Writes transaction markers to partitions that this node leads. A retry of a marker that is still in flight waits for
+ * that write, so markers do not pile up in a partition that lacks in-sync replicas.
  */
 
 import { offsetsTopicName } from '../../config/topic-names.ts'
@@ -11,11 +11,11 @@ import { Verifications } from './verifications.ts'
 
 export interface MarkerWriterParts {
   readonly storage: Pick<Storage, 'topicByName' | 'nodeId' | 'history'>
-  /** Their log keeps an order of its own. */
+  /** Markers for `__consumer_offsets` go through the group coordinator, which orders the writes to that log. */
   readonly groups: { appendMarker(partition: number, marker: TransactionMarker): Promise<KafkaErrorName> }
 }
 
-/** Beyond that nothing more is begun. */
+/** The maximum number of marker writes in flight. Further ones are refused. */
 const underWayMax = 100_000
 
 export class MarkerWriter {
@@ -27,7 +27,7 @@ export class MarkerWriter {
     this.#parts = parts
   }
 
-  /** Of a partition of records; those of groups are theirs. */
+  /** The pending verifications of a data partition. The group coordinator keeps those of `__consumer_offsets`. */
   verificationsOf(store: PartitionStore): Verifications {
     const known = this.#verifications.get(store)
     if (known !== undefined) return known
@@ -37,8 +37,9 @@ export class MarkerWriter {
   }
 
   /**
-   * Resolves when the marker is committed, or with the reason why it is not. `isOfRestore`: it ends what came out of an object store without
-   * its end. No other marker may: that is of a later transaction, which may have ended otherwise.
+   * Resolves with NONE when the marker is committed, or with an error. `isOfRestore` is set for a marker that ends a
+   * transaction left open by a restore. No other marker may end such a transaction, because it belongs to a later one
+   * whose outcome may differ.
    */
   write(place: TopicPartition, marker: TransactionMarker, isOfRestore = false): Promise<KafkaErrorName> {
     if (!isOfRestore && this.#isLeftOpen(place, marker)) return Promise.resolve('NOT_ENOUGH_REPLICAS')
@@ -59,7 +60,7 @@ export class MarkerWriter {
     const store = found?.partitions[partition]
     const end = found && store && history?.restoredEnd({ topicId: found.id, index: partition })
     if (end == null || store === undefined) return false
-    // A leader that does not know its producers yet tells no last stable offset.
+    // A leader that has no producer state yet reports no last stable offset.
     return store.lastStableOffset === null || (store.openTransaction(producerId)?.firstOffset ?? end) < end
   }
 

@@ -1,4 +1,4 @@
-/** Sets of partitions, by topic: what a transaction writes to. Never changed in place, but for what is `left` of them. */
+/** The partitions that a transaction writes to, by topic. These sets are immutable, except for `PartitionsLeft`. */
 import type { TopicPartition } from './requests.ts'
 
 export type Partitions = ReadonlyMap<string, ReadonlySet<number>>
@@ -17,7 +17,7 @@ export function withPartitions(partitions: Partitions, added: Iterable<TopicPart
   return all
 }
 
-/** A copy to take partitions from, one by one. */
+/** A mutable copy from which partitions are removed one by one. */
 export type PartitionsLeft = Map<string, Set<number>>
 
 export function copyOf(partitions: Partitions): PartitionsLeft {
@@ -38,13 +38,13 @@ export function* eachPartition(partitions: Partitions): Generator<TopicPartition
   for (const [topic, indexes] of partitions) for (const partition of indexes) yield { topic, partition }
 }
 
-/** What they take in a record, at most. */
+/** An upper bound on the size of the partitions in a record. */
 export function partitionsBytes(partitions: Partitions): number {
   let bytes = 0
   for (const [topic, indexes] of partitions) bytes += topicBytes + Buffer.byteLength(topic) + indexBytes * indexes.size
   return bytes
 }
 
-/** Lengths of its name and of its list, and tags. */
+/** The overhead of each topic: the lengths of its name and partition list, and tagged fields. */
 const topicBytes = 12
 const indexBytes = 4

@@ -1,4 +1,4 @@
-/** What is told of transactions to those who look on. */
+/** Read-only queries about transactions, for admin requests and partition leaders. */
 import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CommitHistory } from './commit-history.ts'
@@ -7,7 +7,10 @@ import type { DescribedTransaction, ListedTransaction, ListFilter, TopicPartitio
 import { isDecided, type Transaction } from './state.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-/** Of a decided transaction those partitions are told that have no marker yet. `error`: where nothing is stored. */
+/**
+ * For a decided transaction, lists only the partitions that have no marker yet. `error` is returned if nothing is
+ * stored for the id.
+ */
 export function describeTransaction(
   transactionalId: string,
   transaction: Transaction | null,
@@ -23,7 +26,7 @@ export function describeTransaction(
   return { error: 'NONE', transactionalId, state, timeoutMs, startMs, producerId, producerEpoch, partitions }
 }
 
-/** Its tombstone is being written. */
+/** Whether the transaction's tombstone is being written. */
 function isLeaving({ writing }: Transaction): boolean {
   return writing !== null && writing.value === null
 }
@@ -42,7 +45,10 @@ export function isListed(filter: ListFilter, nowMs: number): (transaction: Trans
   }
 }
 
-/** A partition of the coordinators' topic, in the epoch in which the asker believes a node to lead it. */
+/**
+ * A partition of `__transaction_state`, with the leader epoch in which the requester believes that the receiving node
+ * leads it.
+ */
 export interface LedLog {
   readonly index: number
   readonly leaderEpoch: number
@@ -52,12 +58,12 @@ export interface LedLog {
 export type OpenInPartition = EndedTransaction & TopicPartition
 
 export interface TransactionFate {
-  /** Of a transaction that its coordinator is going to end in that partition; otherwise -1. */
+  /** The transaction's timeout if its coordinator is going to end it in that partition; otherwise -1. */
   readonly timeoutMs: number
   readonly isCommitted: boolean
 }
 
-/** One for each of `open`, in order. */
+/** Returns one result for each entry of `open`, in order. */
 export function fatesOf(transactions: Iterable<Transaction>, open: readonly OpenInPartition[]): TransactionFate[] {
   const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
   for (const { stored } of transactions) {
@@ -67,7 +73,8 @@ export function fatesOf(transactions: Iterable<Transaction>, open: readonly Open
   return open.map(one => {
     const stored = wanted.get(one.producerId) ?? null
     if (stored === null) return { timeoutMs: -1, isCommitted: false }
-    // The partition refuses the marker of an earlier epoch.
+    // A coordinator with an earlier producer epoch cannot end the transaction, because the partition would refuse its
+    // marker.
     const isCurrent = stored.producerId !== one.producerId || stored.producerEpoch >= one.producerEpoch
     if (isCurrent && hasPartition(stored.partitions, one)) return { timeoutMs: stored.timeoutMs, isCommitted: false }
     const commits = new CommitHistory()

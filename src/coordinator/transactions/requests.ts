@@ -1,6 +1,6 @@
 /**
- * What is asked of a transaction and answered, whichever version of the protocol it came in: the handlers translate between these and
- * the wire, the transaction's core decides, the coordinator (`coordinator.ts`) keeps it.
+ * Transaction requests and responses, independent of the protocol version. The handlers convert them from and to the
+ * wire format, the transaction's core decides the response, and the coordinator (`coordinator.ts`) stores the state.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { TopicPartition } from '../groups/model/requests.ts'
@@ -15,7 +15,10 @@ export interface ProducerIdentity {
 export interface InitRequest {
   readonly transactionalId: string
   readonly timeoutMs: number
-  /** 3+: who the producer thinks it is, to go on after an error; null for a new one, which fences all before it. */
+  /**
+   * From version 3, the current id and epoch of a producer that recovers from an error. Null for a new producer, which
+   * fences all earlier ones.
+   */
   readonly present: ProducerIdentity | null
 }
 
@@ -25,27 +28,27 @@ export interface InitAnswer extends ProducerIdentity {
 
 export interface AddPartitionsRequest extends ProducerIdentity {
   readonly transactionalId: string
-  /** Only partitions that exist; the handler has answered for the others. */
+  /** Only partitions that exist; the handler reports errors for the others. */
   readonly partitions: readonly TopicPartition[]
-  /** Asks whether they belong to the transaction, and adds nothing. */
+  /** If true, only checks whether the partitions belong to the transaction, and adds none. */
   readonly verifyOnly: boolean
-  /** The `transaction.version` by which the producer works; 0 for all before 2. */
+  /** The `transaction.version` that the producer uses; 0 for any version before 2. */
   readonly version: number
 }
 
 export interface AddPartitionsAnswer {
-  /** One each, in the order of the request. */
+  /** One error for each partition, in request order. */
   readonly errors: readonly KafkaErrorName[]
 }
 
 export interface EndRequest extends ProducerIdentity {
   readonly transactionalId: string
   readonly isCommit: boolean
-  /** 5+: the next transaction has an epoch of its own (KIP-890). */
+  /** True from version 5, in which each transaction gets a new producer epoch (KIP-890). */
   readonly raisesEpoch: boolean
 }
 
-/** With the identity for the next transaction; -1 and -1 where there is none to tell. */
+/** Carries the producer id and epoch for the next transaction. Both are -1 if there are none to report. */
 export interface EndAnswer extends ProducerIdentity {
   readonly error: KafkaErrorName
 }
@@ -65,19 +68,19 @@ export interface DescribedTransaction extends ProducerIdentity {
   readonly transactionalId: string
   readonly state: TransactionState | ''
   readonly timeoutMs: number
-  /** -1 where none has begun. */
+  /** -1 if no transaction has begun. */
   readonly startMs: number
   readonly partitions: readonly TopicPartition[]
 }
 
 export interface ListFilter {
-  /** Empty: all. */
+  /** An empty list matches all states. */
   readonly states: readonly string[]
-  /** Empty: all. */
+  /** An empty list matches all producers. */
   readonly producerIds: readonly number[]
-  /** Running for at least so long; negative: all. */
+  /** Matches transactions that have run for at least this long. A negative value matches all. */
   readonly durationMs: number
-  /** For the whole id; null: all. */
+  /** Must match the whole transactional id. Null matches all. */
   readonly pattern: { matches(transactionalId: string): boolean } | null
 }
 

@@ -1,6 +1,6 @@
 /**
- * How transactions ended, as a coordinator's log says that came out of an object store: for partitions that came back without the end of a
- * transaction. It is kept for as long as this node coordinates them.
+ * The transaction outcomes in the part of a coordinator's log that was restored from the object store. Needed for
+ * partitions that were restored without a transaction's marker. Kept for as long as this node leads that log.
  */
 
 import type { Offset } from '../../base/ids.ts'
@@ -17,19 +17,25 @@ export class RestoredOutcomes {
     this.#restoredEnd = restoredEnd
   }
 
-  /** In the order of the log. */
+  /** Must be called in log order. */
   note({ value }: TransactionRecord, at: Offset): void {
     if (value === null || at >= (this.#restoredEnd() ?? 0)) return
     this.#newest.set(value.producerId, value)
     this.#commits.note(value)
   }
 
-  /** Whether records of it may have been lost after this was written. */
+  /**
+   * Whether `stored` is the producer's last state before the restore, so that records of its transaction may have been
+   * lost.
+   */
   isTorn(stored: StoredTransaction | null): boolean {
     return stored !== null && this.#newest.get(stored.producerId) === stored
   }
 
-  /** Only what is known to be committed is: a later transaction of the producer may have begun that the log knows nothing of. */
+  /**
+   * True only if the log records this commit. The producer may have begun a later transaction that the log does not
+   * know.
+   */
   isCommitted(left: EndedTransaction): boolean {
     return this.#commits.has(left)
   }

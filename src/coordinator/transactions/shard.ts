@@ -1,11 +1,11 @@
 /**
- * The transactions of one partition of `__transaction_state`: drives their cores (`transaction.ts`), performs what they want done, and
- * keeps their timers.
+ * The shard that holds the transactions of one partition of `__transaction_state`. It drives their cores
+ * (`transaction.ts`), performs their effects and keeps their timers.
  *
  *     load → tell … tell → close
  *
- * A transactional id is kept while anything is stored of it; a request for one that is not known goes to a new one, which is forgotten
- * again when nothing came of it.
+ * A transactional id stays in memory while it has stored state. A request for an unknown id runs against a new object,
+ * which is discarded unless the request stores state.
  */
 import { invariant, unreachable } from '../../base/invariant.ts'
 import { momentOf } from '../../engine/api/deadline.ts'
@@ -26,26 +26,26 @@ import { expiryMs } from './writes.ts'
 export interface TransactionPartParts {
   readonly clock: Clock
   readonly settings: TransactionSettings
-  /** Makes the log, given what it asks of the transactions. */
+  /** Creates the state log. `live` supplies the transactions' current records for a rewrite. */
   readonly log: (live: () => Iterable<Live<TransactionRecord>>) => StateLog<TransactionRecord>
   readonly markers: Pick<MarkerSender, 'send'>
-  /** Its partition of the topic. The epoch is -1 once another node leads that. */
+  /** The shard's partition of `__transaction_state`. The epoch is -1 once another node leads that partition. */
   readonly place: () => { readonly index: number; readonly leaderEpoch: number }
-  /** The partition's leader epoch: by it other partitions know an old coordinator. */
+  /** The partition's leader epoch. Data partitions use it to fence the markers of a former coordinator. */
   readonly coordinatorEpoch: () => number
-  /** What came out of an object store. */
+  /** The outcomes in the part of the log that was restored from the object store. */
   readonly restored: RestoredOutcomes
   readonly answer: (request: number, answer: TransactionAnswer) => void
   readonly onNews: (transactionalId: string, news: TransactionNews) => void
   readonly fail: (error: unknown) => void
 }
 
-/** An event without its time, which the part adds. */
+/** A transaction event without its time, which the shard adds. */
 export type Happening = TransactionEvent extends infer E ? (E extends TransactionEvent ? Omit<E, 'at'> : never) : never
 
 interface Kept extends Timed {
   readonly transaction: Transaction
-  /** Called when nothing of it is under way. */
+  /** Callbacks to run when the transaction has no write or markers in flight. */
   readonly onRest: Set<() => void>
 }
 
@@ -69,7 +69,7 @@ export class TransactionPart implements StatePart {
     this.#log = parts.log(() => this.#live())
   }
 
-  /** Another part has its transactions, or nobody. */
+  /** True once this shard has given up its transactions, whether or not another shard has taken them over. */
   get isClosed(): boolean {
     return this.#closed
   }
@@ -90,7 +90,7 @@ export class TransactionPart implements StatePart {
     return this.#kept.size
   }
 
-  /** Rebuilds the transactions from the log, and goes on with what was decided. */
+  /** Rebuilds the transactions from the log, and resumes those that were decided but not completed. */
   async load(): Promise<void> {
     await this.#log.replay({ record: record => this.#apply(record) })
     if (this.#closed) return
@@ -104,7 +104,7 @@ export class TransactionPart implements StatePart {
     return this.#kept.has(transactionalId)
   }
 
-  /** As it is, for questions that change nothing. */
+  /** Returns the transaction, or a new empty one if the id is unknown, for read-only requests. */
   look(transactionalId: string): Transaction {
     return this.#kept.get(transactionalId)?.transaction ?? newTransaction(transactionalId, this.#parts.settings)
   }
@@ -113,13 +113,15 @@ export class TransactionPart implements StatePart {
     for (const { transaction } of this.#kept.values()) yield transaction
   }
 
-  /** Tells a transaction of something. Its answers come by `answer`, now or later. */
+  /** Delivers an event to a transaction. Responses arrive through the `answer` callback, now or later. */
   tell(transactionalId: string, happening: Happening): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
     this.#step(this.look(transactionalId), happening)
   }
 
-  /** Resolves when nothing of it is under way any more, or it is somebody else's; after `waitMs` at the latest. */
+  /**
+   * Resolves when the transaction has no write or markers in flight, when this shard gives it up, or after `waitMs`.
+   */
   async untilAtRest(transactionalId: string, waitMs: number): Promise<void> {
     const kept = this.#kept.get(transactionalId)
     if (kept === undefined || !isBusy(kept.transaction)) return
@@ -131,7 +133,7 @@ export class TransactionPart implements StatePart {
     timer.cancel()
   }
 
-  /** Transactional ids that nobody uses go. */
+  /** Deletes the transactional ids that have expired. */
   expire(): void {
     const nowMs = this.#parts.clock.nowMs()
     for (const { transaction } of [...this.#kept.values()]) {
@@ -140,7 +142,9 @@ export class TransactionPart implements StatePart {
     }
   }
 
-  /** Answers all that waits with `error`; what is being written is waited for, as far as the log answers. */
+  /**
+   * Responds to all waiting requests with `error`. Waits for writes in progress until the log reports their outcome.
+   */
   async close(error: KafkaErrorName): Promise<void> {
     this.#closed = true
     for (const { transaction } of [...this.#kept.values()]) this.#step(transaction, { do: 'close', error })
@@ -212,7 +216,10 @@ export class TransactionPart implements StatePart {
     for (const atRest of kept.onRest) atRest()
   }
 
-  /** Those that there are now; what comes later is written behind. */
+  /**
+   * Yields the records of the transactions that exist now, for a rewrite. Later ones write their records after the
+   * start of the rewrite.
+   */
   *#live(): Generator<Live<TransactionRecord>> {
     for (const transactionalId of [...this.#kept.keys()]) {
       yield () => {

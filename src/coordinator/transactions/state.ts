@@ -1,11 +1,11 @@
 /**
- * A transactional id as plain data. What is durable, `stored`, changes only when a write has come back or is read from the log; the rest
- * is this life's.
+ * The state of a transactional id as plain data. The durable part, `stored`, changes only when a write completes or the
+ * log is replayed. The other fields exist only in this coordinator's memory.
  *
  *     Empty ── add ──> Ongoing ── end ──> PrepareCommit ── all marked ──> CompleteCommit ── add ──> Ongoing …
  *                         └── end, timeout, another producer ──> PrepareAbort ──> CompleteAbort
  *
- * From the moment that a `Prepare` state is durable the transaction's end is decided, whoever finishes it.
+ * Once a `Prepare` state is durable, the transaction's outcome is final, whichever coordinator completes it.
  */
 
 import type { TransactionNews } from '../../engine/api/events.ts'
@@ -20,7 +20,7 @@ export interface TransactionSettings {
   readonly timeoutMsMax: number
   /** `transactional.id.expiration.ms`. */
   readonly expirationMs: number
-  /** What the names of a transaction's partitions may take; it has to fit into one record. */
+  /** The maximum encoded size of a transaction's partition list, which must fit into one record. */
   readonly partitionBytesMax: number
 }
 
@@ -35,15 +35,15 @@ export interface Transaction {
   readonly settings: TransactionSettings
   stored: StoredTransaction | null
   /**
-   * The epoch before the present one where the same producer had it: when it states that, it has missed an answer. -1 where a new
-   * producer came, and after a reload.
+   * The previous epoch, if the same producer had it. A request with this epoch means that the producer missed a
+   * response. -1 after a new producer has taken over, and after a reload unless `formerEpochOf` can derive it.
    */
   formerEpoch: number
-  /** Nothing else begins until it has come back. */
+  /** The write in flight. No other change starts until it completes. */
   writing: Write | null
   /** Partitions of a decided transaction that have no marker yet. */
   unmarked: PartitionsLeft
-  /** When the running transaction times out; when a write that was refused is tried again. By the monotonic clock. */
+  /** When the ongoing transaction times out, or when a failed write is retried. By the monotonic clock. */
   deadlineMs: number
   closed: KafkaErrorName | null
 }
@@ -54,12 +54,15 @@ export interface Write {
   readonly then: AfterWrite
 }
 
-/** What is told when the write is durable. */
+/** The response or event to send when the write is durable. */
 export type AfterWrite =
   | { readonly of: 'init'; readonly request: RequestNumber; readonly answer: InitAnswer }
   | { readonly of: 'add'; readonly request: RequestNumber; readonly answer: AddPartitionsAnswer }
   | { readonly of: 'end'; readonly request: RequestNumber; readonly answer: EndAnswer }
-  /** Who came anew is told to come again, when the transaction of the producer before is over. */
+  /**
+   * The previous producer's transaction is being aborted. A new producer's request gets CONCURRENT_TRANSACTIONS, so
+   * that it retries after the abort.
+   */
   | { readonly of: 'fence'; readonly request: RequestNumber | null; readonly news: TransactionNews }
   | { readonly of: 'completion' }
   | { readonly of: 'expiry' }
@@ -77,7 +80,7 @@ export function newTransaction(transactionalId: string, settings: TransactionSet
   }
 }
 
-/** Whether there is anything to remember. */
+/** Whether the transactional id has any state to keep in memory. */
 export function isKept({ stored, writing, closed }: Transaction): boolean {
   return closed === null && (stored !== null || writing !== null)
 }
@@ -86,14 +89,17 @@ export function isDecided({ stored }: Transaction): boolean {
   return stored?.state === 'PrepareCommit' || stored?.state === 'PrepareAbort'
 }
 
-/** Whether who is told CONCURRENT_TRANSACTIONS had better wait a moment. */
+/**
+ * Whether a write or markers are in flight, so that a request that got CONCURRENT_TRANSACTIONS should wait before its
+ * retry.
+ */
 export function isBusy(transaction: Transaction): boolean {
   return transaction.closed === null && (transaction.writing !== null || isDecided(transaction))
 }
 
 /**
- * The highest epoch. No producer ever gets it: with it the coordinator ends what a producer with the one before began, whose next
- * transaction has another producer id.
+ * The maximum epoch, which no producer ever gets. The coordinator uses it to end a transaction of epoch `epochMax - 1`.
+ * That producer's next transaction gets a new producer id.
  */
 export const epochMax = 32_767
 

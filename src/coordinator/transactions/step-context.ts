@@ -1,4 +1,7 @@
-/** What the parts of the core share: the effects of one step, and the two ways on: an answer, or a write with what follows it. */
+/**
+ * The context of one step of the transaction core. It collects the step's effects: a response, or a write with its
+ * follow-up action.
+ */
 import { invariant } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Moment, RequestNumber, TransactionAnswer, TransactionEffect } from './events.ts'
@@ -16,7 +19,7 @@ export function answer({ effects }: Turn, request: RequestNumber, given: Transac
   effects.push({ do: 'answer', request, answer: given })
 }
 
-/** Answers `init` and `end`. */
+/** Responds to an `init` or `end` request. */
 export function answerIdentity(
   turn: Turn,
   request: RequestNumber,
@@ -28,7 +31,7 @@ export function answerIdentity(
 
 export const nobody: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
 
-/** `formerEpoch`: what is to hold of it once the value does. */
+/** Starts a write. `formerEpoch` becomes the transaction's `formerEpoch` once `value` is durable. */
 export function write(
   { transaction, effects }: Turn,
   value: StoredTransaction | null,

@@ -1,4 +1,7 @@
-/** What coordinators' logs say that lie in an object store, for a restore: nobody runs yet whom it could ask. */
+/**
+ * Reads transaction outcomes from the coordinators' logs in the object store. A restore needs this because no
+ * coordinator is running yet.
+ */
 
 import { ropeOf } from '../../base/rope.ts'
 import type { EndedTransaction, TransactionOutcomes } from '../../objects/holes.ts'
@@ -25,7 +28,7 @@ export class StoredOutcomes implements TransactionOutcomes {
           if (!('of' in record) && record.value !== null) commits.note(record.value)
         }
       } catch (error) {
-        // The coordinator tells of it when it reads its log.
+        // Skip a malformed batch. The coordinator reports it when it replays its log.
         if (!(error instanceof ProtocolError)) throw error
       }
     }

@@ -1,6 +1,6 @@
 /**
- * What is written about a transactional id, in the terms of the core; `transactions-format.ts` has the bytes. The newest record of an id
- * is what holds; null takes it away.
+ * The record that is stored for a transactional id, as the core sees it; `transactions-format.ts` defines its encoding.
+ * The newest record of an id is the valid one, and a null value deletes the id.
  */
 import type { Partitions } from './partition-sets.ts'
 import type { ProducerIdentity, TransactionState } from './requests.ts'
@@ -14,16 +14,19 @@ export type StoredState = Exclude<TransactionState, 'Dead'>
 
 export interface StoredTransaction extends ProducerIdentity {
   readonly state: StoredState
-  /** The producer id before this one, when its epochs were at their end; -1 for none. */
+  /** The previous producer id, whose epochs were exhausted; -1 for none. */
   readonly previousProducerId: number
-  /** While a transaction ends with the last epoch of its producer id: the id that comes next; -1 for none. */
+  /** The next producer id, set while a transaction ends with the last epoch of the current id; -1 for none. */
   readonly nextProducerId: number
   readonly timeoutMs: number
-  /** Of the running transaction, until each has its marker. */
+  /** The partitions of the current transaction. They stay until all of them have their marker. */
   readonly partitions: Partitions
-  /** When the newest transaction began; -1 where none has since the producer came. */
+  /** When the latest transaction began; -1 if none has since InitProducerId. */
   readonly startMs: number
   readonly updatedMs: number
-  /** The `transaction.version` by which its producer works: 2 raises the epoch with each transaction; 0 stands for all before. */
+  /**
+   * The `transaction.version` that the producer uses. Version 2 raises the epoch with each transaction; 0 stands for
+   * any earlier version.
+   */
   readonly version: number
 }

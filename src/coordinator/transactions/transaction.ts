@@ -1,7 +1,9 @@
 /**
- * The step of a transactional id: an event in, effects out (`events.ts`), the state (`state.ts`) changed in place.
- * Answers are those of Apache Kafka 4.3, but that a producer which has been replaced disturbs nothing any more: what it asks for late,
- * with an old epoch, is refused before anything else is looked at.
+ * The step function of a transactional id. It takes an event, changes the state (`state.ts`) in place and returns
+ * effects (`events.ts`).
+ *
+ * Responses match those of Apache Kafka 4.3, except that a fenced producer cannot disturb its successor: a late request
+ * with an old epoch is refused before any other check.
  */
 import { invariant, unreachable } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -22,7 +24,7 @@ export function stepTransaction(transaction: Transaction, event: TransactionEven
   return turn.effects
 }
 
-/** When `time` has something to do next, by the monotonic clock; null: never, as things are. */
+/** When the next `time` event is due, by the monotonic clock, or null if there is no deadline at present. */
 export function nextDeadlineMs({ deadlineMs, writing }: Transaction): number | null {
   return writing !== null || deadlineMs === Number.POSITIVE_INFINITY ? null : deadlineMs
 }
@@ -67,7 +69,7 @@ function perform(turn: Turn, event: TransactionEvent): void {
   }
 }
 
-/** What is under way may still become durable; nobody here will say so. */
+/** A write in flight may still become durable, but this coordinator will not acknowledge it. */
 function close(turn: Turn, error: KafkaErrorName): void {
   const { transaction } = turn
   if (transaction.writing !== null) refuse(turn, transaction.writing.then, error)

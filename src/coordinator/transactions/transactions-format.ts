@@ -1,6 +1,7 @@
 /**
- * What a record of `__transaction_state` looks like: Kafka's own formats, so that its tools read them and a log of Kafka's can be read
- * here. Key and value each begin with an int16, the version of their table. Written is what Kafka 4.3 writes, all versions are read.
+ * The record formats of `__transaction_state`. They are Kafka's own, so Kafka's tools can read this log and tidelog can
+ * read Kafka's. Key and value each start with an int16 schema version. Records are written in the versions that Kafka
+ * 4.3 writes, and all versions are read.
  */
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { readBody, supportsVersion, writeBody } from '../../wire/compile.ts'
@@ -36,7 +37,7 @@ export const transactionLogKey = message({
   body: { transactionalId: string },
 })
 
-/** 1 has tagged fields: other producer ids of the same transactional id, and by which protocol its client works. */
+/** Version 1 adds tagged fields: the previous and next producer id, and the client's transaction version. */
 export const transactionLogValue = message({
   name: 'TransactionLogValue',
   apiKey: 0,
@@ -59,7 +60,7 @@ export const transactionLogValue = message({
 
 const writtenVersion = 1
 
-/** By Kafka's number. 6 and 7 (Dead, PrepareEpochFence) are never written. */
+/** Indexed by Kafka's state id. Ids 6 and 7 (Dead, PrepareEpochFence) are never written. */
 const states: readonly StoredState[] = [
   'Empty',
   'Ongoing',
@@ -74,7 +75,7 @@ export function encodeTransactionRecord({ transactionalId, value }: TransactionR
   return { key, value: value === null ? null : encodeValue(value) }
 }
 
-/** Takes a record apart; nothing of the result points into the given bytes. Whatever is wrong with them is an unknown record. */
+/** Decodes a record. The result shares no memory with the input. Malformed input gives an `UnknownRecord`. */
 export function decodeTransactionRecord(key: Buffer | null, value: Buffer | null): TransactionRecord | UnknownRecord {
   if (key === null) return unknown('a record has no key')
   try {

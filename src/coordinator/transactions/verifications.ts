@@ -1,6 +1,7 @@
 /**
- * What coordinators are being asked about one partition, and the markers that come to it meanwhile. A marker ends what an answer of before
- * it speaks of: whatever was written on the strength of that would open a transaction that nobody ends, or join the next one.
+ * Tracks one partition's pending transaction verifications and the markers that arrive meanwhile. A marker invalidates
+ * a verification that started before it. A batch appended on the strength of that verification would open a transaction
+ * that no coordinator ends, or would become part of the next transaction.
  */
 
 import type { TransactionMarker } from '../../engine/api/storage.ts'
@@ -12,17 +13,17 @@ interface Question {
   isOvertaken: boolean
 }
 
-/** Each of them but the first takes another marker. */
+/** The maximum number of attempts for one verification. A retry happens only if another marker has arrived. */
 const questionsMax = 3
 
 export class Verifications {
   readonly #underWay = new Map<number, Set<Question>>()
-  /** Markers on their way into the log, by producer id. */
+  /** The number of marker writes in flight, by producer id. */
   readonly #ending = new Map<number, number>()
 
   /**
-   * Asks whether the partition belongs to a producer's transaction, and again where a marker has overtaken the answer. `act` is called in
-   * the turn in which that was looked at: what it gives a place in the log lies before the next marker.
+   * Verifies that the partition belongs to a producer's transaction, and verifies again if a marker arrived before the
+   * response. `act` is called synchronously after that check, so a batch that it appends precedes the next marker.
    */
   async ask<T>(
     { producerId, producerEpoch }: ProducerIdentity,
@@ -44,15 +45,16 @@ export class Verifications {
     return act('NOT_ENOUGH_REPLICAS')
   }
 
-  /** Whether a marker is on its way: an open transaction of this producer may be over. */
+  /** Whether a marker for this producer is being written, so that its open transaction may be over. */
   isEnding(producerId: number): boolean {
     return this.#ending.has(producerId)
   }
 
-  /** Before a marker goes into the log. What is returned is to be called when it is there, or will not be. */
+  /** Call before appending a marker. Call the returned function when the append has succeeded or failed. */
   markerComes({ producerId, producerEpoch, transactionVersion = 1 }: TransactionMarker): () => void {
     for (const question of this.#underWay.get(producerId) ?? []) {
-      // With version 2 it ends lower epochs only: one that comes late has nothing to do with the next transaction.
+      // With transaction version 2 a marker ends only lower epochs, so a delayed marker does not affect the next
+      // transaction.
       if (transactionVersion < 2 || question.producerEpoch < producerEpoch) question.isOvertaken = true
     }
     this.#ending.set(producerId, (this.#ending.get(producerId) ?? 0) + 1)

@@ -1,16 +1,19 @@
 /**
- * Whether a partition belongs to a transaction: asked before a producer's first write of it there, so that what comes late, from a
- * transaction that has ended, opens none that nobody would ever end (KIP-890).
+ * Verifies that a partition belongs to a transaction before the transaction's first write there. This stops a delayed
+ * batch of an ended transaction from opening a hanging transaction (KIP-890).
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export interface TransactionVerifier {
   /**
-   * Asks the transaction's coordinator, on whatever node. Resolves within a bound of its own, with NONE or an error that a producer may be
-   * told: CONCURRENT_TRANSACTIONS (the transaction before is not over; known to Produce 12+ and TxnOffsetCommit 5, others are told
-   * NOT_ENOUGH_REPLICAS or COORDINATOR_LOAD_IN_PROGRESS), TRANSACTION_ABORTABLE (it is not in the transaction; known to Produce 11+ and
-   * TxnOffsetCommit 4+, others are told INVALID_TXN_STATE), INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, NOT_ENOUGH_REPLICAS (nobody
-   * answers for the moment).
+   * Asks the transaction's coordinator, on whichever node. Resolves within its own timeout, with NONE or an error for
+   * the producer:
+   * - CONCURRENT_TRANSACTIONS: the previous transaction is not complete. Known to Produce 12+ and TxnOffsetCommit 5;
+   *   older versions get NOT_ENOUGH_REPLICAS or COORDINATOR_LOAD_IN_PROGRESS.
+   * - TRANSACTION_ABORTABLE: the partition is not in the transaction. Known to Produce 11+ and TxnOffsetCommit 4+;
+   *   older versions get INVALID_TXN_STATE.
+   * - INVALID_PRODUCER_EPOCH or INVALID_PRODUCER_ID_MAPPING.
+   * - NOT_ENOUGH_REPLICAS: no coordinator is available at present.
    */
   verify(question: TransactionQuestion): Promise<KafkaErrorName>
 }
@@ -21,6 +24,6 @@ export interface TransactionQuestion {
   readonly producerEpoch: number
   readonly topic: string
   readonly partition: number
-  /** Of Produce 12+ and TxnOffsetCommit 5: the partition is added to the transaction where it is not in it yet. */
+  /** True for Produce 12+ and TxnOffsetCommit 5: the partition is added to the transaction if it is not in it yet. */
   readonly adds: boolean
 }

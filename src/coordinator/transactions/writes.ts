@@ -1,4 +1,7 @@
-/** What follows when a write has come back, and what the coordinator does by itself: markers, completion, timeouts, expiry. */
+/**
+ * Handles completed writes, and the work that the coordinator starts without a request: markers, completion, timeouts
+ * and expiry.
+ */
 import { unreachable } from '../../base/invariant.ts'
 import type { TransactionNews } from '../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -10,10 +13,10 @@ import { type AfterWrite, epochMax, isDecided, type Transaction } from './state.
 import { answer, answerIdentity, type Turn, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-/** What the coordinator wants to write for itself is tried again after so long. */
+/** The retry delay for a failed write that the coordinator started itself (a completion or an abort). */
 const retryMs = 1_000
 
-/** The write under way has come back. */
+/** Handles the outcome of the write in flight. */
 export function settle(turn: Turn, error: KafkaErrorName): void {
   const { transaction } = turn
   const { writing } = transaction
@@ -29,7 +32,7 @@ export function settle(turn: Turn, error: KafkaErrorName): void {
   transaction.stored = writing.value
   transaction.formerEpoch = writing.formerEpoch
   if (before?.state !== 'Ongoing' || writing.value?.state !== 'Ongoing') startClock(turn)
-  // The clients are told first: what is decided stands.
+  // Respond to the client before sending markers, because a durable decision is final.
   fulfil(turn, writing.then)
   if (isDecided(transaction)) mark(turn)
 }
@@ -55,7 +58,7 @@ function fulfil(turn: Turn, then: AfterWrite): void {
   }
 }
 
-/** Answers who waits for a write that does not come. */
+/** Fails the request that waits for a write that will not complete. */
 export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'add':
@@ -77,15 +80,17 @@ export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): voi
 }
 
 /**
- * What a client makes of it counts: to come again in a moment, also when a disk is full, for somebody will see to that; to look for the
- * coordinator elsewhere; or to give up, since what is too large for the log now will be so then.
+ * Maps a log error to the error that makes the client react correctly:
+ * - COORDINATOR_NOT_AVAILABLE: retry soon. This includes a full disk, which an operator will fix.
+ * - NOT_COORDINATOR: find the new coordinator.
+ * - UNKNOWN_SERVER_ERROR: give up, because a record that is too large now will be too large on a retry.
  */
 function forClient(error: KafkaErrorName): KafkaErrorName {
   if (error === 'MESSAGE_TOO_LARGE') return 'UNKNOWN_SERVER_ERROR'
   return error === 'NOT_LEADER_OR_FOLLOWER' ? 'NOT_COORDINATOR' : 'COORDINATOR_NOT_AVAILABLE'
 }
 
-/** The markers of a decided transaction, to all of its partitions. */
+/** Sends the markers of a decided transaction to all of its partitions. */
 function mark(turn: Turn): void {
   const { transaction, effects } = turn
   const { producerId, producerEpoch, state, partitions, version } = transaction.stored as StoredTransaction
@@ -123,8 +128,8 @@ export function completeWhenMarked(turn: Turn): void {
 }
 
 /**
- * Aborts a running transaction with a higher epoch than its producer has, which cannot write any more then. When that comes back it is
- * told its new epoch.
+ * Aborts an ongoing transaction with a higher epoch, so that its producer can no longer write. The producer gets the
+ * new epoch when it calls InitProducerId again.
  */
 export function fence(
   turn: Turn,
@@ -136,7 +141,7 @@ export function fence(
   write(turn, value, { of: 'fence', request, news }, stored.producerEpoch)
 }
 
-/** All of the log has been read. */
+/** Resumes the transaction after the whole log has been replayed. */
 export function loaded(turn: Turn, isTorn: boolean): void {
   const { transaction, at } = turn
   const { stored } = transaction
@@ -146,13 +151,16 @@ export function loaded(turn: Turn, isTorn: boolean): void {
   } else if (stored?.state === 'Ongoing') {
     const { producerId, producerEpoch } = stored
     if (isTorn) fence(turn, stored, null, { of: 'torn', producerId, producerEpoch })
-    // A wall clock that was set back does not lengthen it.
+    // Clamped, so that a wall clock that was set back does not extend the timeout.
     const leftMs = Math.min(Math.max(stored.startMs + stored.timeoutMs - at.nowMs, 0), stored.timeoutMs)
     transaction.deadlineMs = at.monotonicMs + (at.isInDoubt === true ? stored.timeoutMs : leftMs)
   }
 }
 
-/** What ended with a raised epoch had the one before; who came anew since has left nothing to see. */
+/**
+ * Derives `formerEpoch` after a load. If the last transaction ended with an epoch bump, the producer had the previous
+ * epoch. After a later InitProducerId the log does not show it.
+ */
 function formerEpochOf(stored: StoredTransaction | null): number {
   if (stored === null || stored.version < 2 || stored.state === 'Empty' || stored.state === 'Ongoing') return -1
   return stored.producerEpoch === 0 ? epochMax - 1 : stored.producerEpoch - 1
@@ -182,7 +190,7 @@ export function expire(turn: Turn): void {
   write(turn, null, { of: 'expiry' })
 }
 
-/** By the wall clock: when an id that nobody uses is forgotten. Null: not as things are. */
+/** When an idle transactional id expires, by the wall clock. Null if the id is not idle. */
 export function expiryMs(transaction: Transaction): number | null {
   const { stored, writing, settings } = transaction
   const isIdle = stored !== null && stored.state !== 'Ongoing' && !isDecided(transaction) && writing === null

@@ -8,14 +8,14 @@ import { type DynamicConfigs, noDynamicConfigs } from '../../config/configs.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
 export interface BrokerConfigStoreParts {
-  /** Null while the disk is recovered. */
+  /** Returns null during crash recovery. */
   readonly metadata: () => Metadata | null
-  /** Raises the feature level first. */
+  /** Proposes a command, after raising the feature level if needed. */
   readonly propose: (command: Command) => Promise<Outcome>
 }
 
 export class BrokerConfigStore {
-  /** Group configs are read and changed through the same. */
+  /** Exposed because group configs are read and changed through the same functions. */
   readonly parts: BrokerConfigStoreParts
   readonly #known = new Map<NodeId, DynamicConfigs>()
 
@@ -23,12 +23,12 @@ export class BrokerConfigStore {
     this.parts = parts
   }
 
-  /** As far as this node's metadata has come. */
+  /** The configs according to this node's metadata, which may lag. */
   get stored(): StoredBrokerConfigs {
     return this.parts.metadata()?.brokerConfigs ?? noBrokerConfigs
   }
 
-  /** The same object until they change. */
+  /** A node's dynamic configs. Returns the same object until they change. */
   of(nodeId: NodeId): DynamicConfigs {
     const before = this.#known.get(nodeId) ?? noDynamicConfigs
     const now = dynamicConfigsOf(this.stored, nodeId)
@@ -37,13 +37,16 @@ export class BrokerConfigStore {
     return now
   }
 
-  /** Members that run a release without dynamic broker configs. */
+  /** The nodes that run a release without dynamic broker configs. */
   get outdatedNodes(): readonly NodeId[] {
     const metadata = this.parts.metadata()
     return metadata === null ? [] : outdatedNodes(metadata, dynamicConfigs)
   }
 
-  /** Replaces the configs of a scope if `stored` is still at that version. They are durable, and known to this node, when it resolves. */
+  /**
+   * Replaces the configs of a scope if `stored` is still at `version`. When this resolves, they are durable and applied
+   * on this node.
+   */
   change(scope: number, version: number, configs: ReadonlyMap<string, string>): Promise<Outcome> {
     const list = [...configs].map(([name, value]) => ({ name, value }))
     return this.parts.propose({ do: 'configureBrokers', scope, version, configs: list })

@@ -1,6 +1,6 @@
 /**
- * What a request asks of each topic. A topic that is named several times comes once, with everything it was named with:
- * clients read answers as maps by topic, and no answer grows by repeating a question.
+ * Groups a request's items by topic, merging a topic that is named more than once. Clients read responses as maps by
+ * topic, and repeating a topic must not enlarge the response.
  */
 export function byTopic<T, Item>(
   topics: readonly T[],

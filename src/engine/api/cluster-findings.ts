@@ -1,13 +1,13 @@
-/** What health reports: problems, which decide the status, and notes, which do not. */
+/** The findings of the health report: problems, which decide the status, and notes, which do not. */
 import type { NodeId } from '../../base/ids.ts'
 
 /**
- * Healthy: every retained segment has all its replicas, or is in the object store. Degraded: something is missing, and everything can be
- * written and read. Failing: not everything can.
+ * `healthy`: every retained segment has all its replicas or is in the object store. `degraded`: something is missing,
+ * but all partitions can be written and read. `failing`: some cannot.
  */
 export type ClusterStatus = 'healthy' | 'degraded' | 'failing'
 
-/** What each means for the cluster; the gravest first. */
+/** The cluster status that each problem causes, most severe first. */
 const problemCodes = {
   NO_QUORUM: 'failing',
   RECORDS_LOST: 'failing',
@@ -37,19 +37,24 @@ const problemCodes = {
 } as const satisfies Record<string, ClusterStatus>
 
 export interface ClusterProblem {
-  /** For programs; never changes its meaning. */
+  /** A stable, machine-readable code. */
   readonly code: keyof typeof problemCodes
   readonly message: string
 }
 
-/** A problem that only one node knows of. Its message names no topic: a user may not be allowed to see them all. */
+/**
+ * A problem that only one node knows of. Its message names no topic, because the user may not be allowed to see all
+ * topics.
+ */
 export interface NodeProblem extends ClusterProblem {
-  /** The first few of `total`. */
+  /** The first few of the `total` affected places. */
   readonly places: readonly { readonly topic: string; readonly text: string }[]
   readonly total: number
 }
 
-/** With the places that are in these topics. A code of a later release counts as degraded. */
+/**
+ * Appends to the message those affected places that are in `topics`. A code from a later release counts as degraded.
+ */
 export function withPlaces(problem: ClusterProblem | NodeProblem, topics: readonly { name: string }[]): ClusterProblem {
   if (!('places' in problem)) return problem
   const { code, message, places, total } = problem
@@ -57,9 +62,9 @@ export function withPlaces(problem: ClusterProblem | NodeProblem, topics: readon
   return { code, message: `${message}${namesText(texts, total)}` }
 }
 
-/** Worth an operator's attention, and no reason to wait. */
+/** Something that deserves an operator's attention, but leaves the cluster healthy. */
 export interface ClusterNote {
-  /** For programs; never changes its meaning. */
+  /** A stable, machine-readable code. */
   readonly code:
     | 'CLOCK_SKEW'
     | 'DRAINING'
@@ -112,7 +117,7 @@ export function nodesText(nodeIds: readonly NodeId[]): string {
   return `nodes ${nodeIds.slice(0, -1).join(', ')} and ${nodeIds.at(-1)}`
 }
 
-/** The first few of `total` names, to follow a sentence; nothing where none may be named. */
+/** Formats the first few of `total` names as a suffix for a sentence. Empty if `names` is empty. */
 export function namesText(names: readonly string[], total: number): string {
   const some = names.slice(0, 3)
   if (some.length === 0) return ''

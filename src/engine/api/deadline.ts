@@ -1,8 +1,8 @@
-/** Waits that end, and the two clocks that deadlines go by. */
+/** Waits with a timeout, and the two clocks that deadlines use. */
 
 import type { Clock } from '../../io/clock.ts'
 
-/** What `work` resolves to, or null when that takes longer. The work itself goes on. */
+/** Returns the result of `work`, or null if it takes longer than `waitMs`. The work is not cancelled. */
 export async function within<T extends object | string>(
   clock: Clock,
   waitMs: number,
@@ -17,7 +17,10 @@ export async function within<T extends object | string>(
   }
 }
 
-/** By the clock that never jumps, for timeouts of this life, and by the wall's, for what is stored. */
+/**
+ * A point in time on two clocks: the monotonic one for timeouts within this process, and the wall clock for stored
+ * timestamps.
+ */
 export interface Moment {
   readonly monotonicMs: number
   readonly nowMs: number

@@ -1,4 +1,4 @@
-/** Runs a task a fixed time after it was first asked for. Further requests within that time share the run. */
+/** Runs a task a fixed time after it was first requested. Further requests within that time share the run. */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 export class Debounce {
@@ -26,7 +26,7 @@ export class Debounce {
     })
   }
 
-  /** Cancels the run that is due, and ignores later requests. */
+  /** Cancels the pending run, and ignores later requests. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()

@@ -1,29 +1,29 @@
-/** Draining and removing nodes, as the broker and the health report see it. */
+/** The interface for draining and removing nodes, used by request handlers and the health report. */
 import { bytesText } from '../../base/bytes-text.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { namesText } from './cluster-findings.ts'
 
-/** Something that keeps a drain from going on, or slows it. */
+/** Something that blocks or slows a drain. */
 export interface Obstacle {
-  /** For programs; never changes its meaning. */
+  /** A stable, machine-readable code. */
   readonly code: 'TOO_FEW_NODES' | 'NO_TARGET' | 'NO_SOURCE' | 'THROTTLED' | 'NO_LEADER' | 'JOURNAL' | 'VOTING'
   readonly message: string
   readonly topics: readonly string[]
 }
 
-/** How far a node is that is draining or lost. */
+/** The drain progress of a node that is draining or lost. */
 export interface Drain {
   readonly nodeId: NodeId
   readonly state: 'draining' | 'lost'
-  /** Partitions that it leads. */
+  /** The number of partitions that the node leads. */
   readonly leads: number
-  /** Open segments that it writes or has a replica of. */
+  /** The number of open segments that the node writes or has a replica of. */
   readonly openSegments: number
   /** Sealed segments that need more replicas on other nodes, and their bytes. */
   readonly segmentsToCopy: number
   readonly bytesToCopy: number
-  /** Of its segments that the object store has whole. They are not waited for. */
+  /** The bytes of the node's segments that are fully uploaded to the object store. The drain does not wait for them. */
   readonly bytesInStore: number
   readonly obstacles: readonly Obstacle[]
   readonly isRemovable: boolean
@@ -45,15 +45,15 @@ export interface DepartureResult {
 }
 
 export interface DepartureService {
-  /** Of all nodes that are draining or lost. */
+  /** The progress of all nodes that are draining or lost. */
   drains(): readonly Drain[]
-  /** `unknown`: the cluster never had it. */
+  /** Returns `unknown` for a node that was never in the cluster. */
   stateOf(nodeId: NodeId): 'active' | 'draining' | 'lost' | 'removed' | 'unknown'
-  /** Any request may be repeated. */
+  /** Every request is idempotent. */
   change(request: DepartureRequest): Promise<DepartureResult>
 }
 
-/** A drain in one line. */
+/** Describes a drain in one line. */
 export function drainText(drain: Drain): string {
   const { nodeId, state, leads, openSegments, segmentsToCopy, bytesToCopy, bytesInStore, obstacles } = drain
   const inStore = bytesInStore > 0 ? [`${bytesText(bytesInStore)} in the object store`] : []

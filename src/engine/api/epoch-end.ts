@@ -1,10 +1,11 @@
-/** Tells which offsets of a former leader are still its records. */
+/** Finds out up to which offset a former leader's records are still in the log. */
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionStore } from './storage.ts'
 
 /**
- * Where the records of a former leader epoch end, by the metadata; null while no later epoch has a segment. If its leader showed offsets
- * from there on, those records were lost (a power loss with `tidelog.flush=relaxed`, a recovery, a restore) and others have their offsets.
+ * The end offset of a former leader epoch according to the metadata; null while no later epoch has a segment. Any
+ * records that the former leader served from that offset on were lost (in a power loss with `tidelog.flush=relaxed`, a
+ * recovery or a restore), and other records now have their offsets.
  */
 export function endOfFormerEpoch(partition: Pick<PartitionStore, 'endOfEpoch'>, epoch: number): Offset | null {
   const hasSuccessor = epoch >= 0 && partition.endOfEpoch(epoch + 1).endOffset >= 0

@@ -1,11 +1,11 @@
 /**
- * What becomes of topics, records and groups, told to whoever keeps the log: an operator who wonders later where something went
- * finds who asked for it, or by which rule it went, and how much it was.
+ * Events about topics, records and groups, for the broker log. An operator who later wonders where data went can see
+ * which client requested the change or which policy caused it, and how much data it affected.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { ClusterNote, ClusterProblem } from './cluster-findings.ts'
 
-/** Who asked. */
+/** The client that sent the request. */
 export interface Asker {
   readonly clientId: string | null
   readonly address: string
@@ -17,17 +17,22 @@ export type BrokerEvent =
   | ClusterEvent
   | CompactionEvent
   | ReplicaEvent
-  /** Idempotent producers that were silent for too long are forgotten. */
+  /** The state of idempotent producers that were idle for too long was dropped. */
   | {
       readonly event: 'producers expired'
       readonly topic: string
       readonly partition: number
       readonly producers: number
     }
-  /** This node had it, and the cluster does not: by the id that its folders have. */
+  /**
+   * This node had data of a topic that the cluster metadata does not have. `topicId` is the id in its directory names.
+   */
   | ({ readonly event: 'topic unknown'; readonly topicId: string; readonly partitions: number } & Amount)
   | { readonly event: 'group'; readonly group: string; readonly news: GroupNews }
-  /** The object store had no end of it. */
+  /**
+   * A partition leader ended a transaction that had no marker after a restore (`transaction left open`) or after
+   * another data loss (`hanging transaction`).
+   */
   | {
       readonly event: 'transaction left open' | 'hanging transaction'
       readonly topic: string
@@ -38,17 +43,17 @@ export type BrokerEvent =
   | { readonly event: 'transaction'; readonly transactionalId: string; readonly news: TransactionNews }
 
 export type ClusterEvent =
-  /** Null: this node knows of none. */
+  /** `node` is null if this node knows of no controller. */
   | { readonly event: 'controller'; readonly node: NodeId | null }
   | { readonly event: 'node'; readonly node: NodeId; readonly state: 'down' | 'back' | 'joined' }
-  /** This node has joined, and the balancer has given it its share. */
+  /** This node has joined, and the balancer has given it its share of the partitions. */
   | { readonly event: 'share'; readonly node: NodeId; readonly writes: number; readonly partitions: number }
-  /** One sentence for each clock that is wrong; none when they agree again. */
+  /** One sentence for each clock that is wrong. Empty when the clocks agree again. */
   | { readonly event: 'clocks'; readonly problems: readonly string[] }
   | ({ readonly event: 'note' } & ClusterNote)
-  /** A mistake in the settings of several nodes, which no start can refuse. */
+  /** A conflict between the settings of several nodes, which no single node can detect at its start. */
   | ({ readonly event: 'problem' } & ClusterProblem)
-  /** No replica of them is left. An end of null: with the open segment. */
+  /** No replica of these records is left. `end` is null if the range includes the open segment. */
   | ({ readonly event: 'records lost' } & Offsets)
 
 interface Offsets {
@@ -59,11 +64,11 @@ interface Offsets {
   readonly bytes: number
 }
 
-/** What somebody asked for, and got. */
+/** A change that a client requested and that succeeded. */
 export type AskedEvent =
   | { readonly event: 'topic created'; readonly topic: string; readonly partitions: number; readonly configs: Configs }
   | { readonly event: 'topic grown'; readonly topic: string; readonly from: number; readonly partitions: number }
-  /** By name what it is now; null for the default. */
+  /** `configs` has the new values by name; null means the default. */
   | { readonly event: 'topic configured'; readonly topic: string; readonly configs: Configs }
   | { readonly event: 'group configured'; readonly group: string; readonly configs: Configs }
   /** `broker`: a node's id, or `default` for the whole cluster. */
@@ -74,7 +79,7 @@ export type AskedEvent =
       readonly topic: string
       readonly partition: number
       readonly records: number
-      /** Where the partition begins now. */
+      /** The new log start offset. */
       readonly start: number
     }
   | ({ readonly event: 'lost records given up' } & Offsets)
@@ -89,25 +94,25 @@ interface Amount {
   readonly bytes: number
 }
 
-/** Segments past their time or their share of the disk are gone. */
+/** Retention has deleted segments by age or by size. */
 export interface RetentionEvent extends Amount {
   readonly event: 'retention'
   readonly topic: string
   readonly partition: number
   readonly segments: number
-  /** Where the partition begins now. */
+  /** The new log start offset. */
   readonly start: number
   readonly rule: 'retention.ms' | 'retention.bytes'
 }
 
-/** This node's replica of a segment is corrupt or missing, and what came of its repair. */
+/** This node's replica of a segment was found corrupt or missing, or its repair has succeeded or failed. */
 export type ReplicaEvent = { readonly topic: string; readonly partition: number; readonly segment: number } & (
   | { readonly event: 'replica corrupt' | 'replica not repaired'; readonly why: string }
   | { readonly event: 'replica repaired' }
 )
 
 export type CompactionEvent =
-  /** So many sealed segments were written anew, without records that newer ones had replaced. */
+  /** Compaction rewrote `segments` sealed segments, dropping the records that newer ones had superseded. */
   | ({
       readonly event: 'compaction'
       readonly topic: string
@@ -116,14 +121,14 @@ export type CompactionEvent =
     } & Amount)
   | { readonly event: 'compaction failed'; readonly topic: string; readonly partition: number; readonly why: string }
 
-/** What people may want to know later, who wonder what became of their consumers. */
+/** Group events that help an operator find out later what happened to consumers. */
 export type GroupNews =
   | { readonly of: 'joined'; readonly member: MemberName }
   | {
       readonly of: 'gone'
       readonly member: MemberName
       readonly why: Farewell
-      /** What the client says, where it left by itself. */
+      /** The reason that the client gave, if it left voluntarily. */
       readonly reason: string | null
     }
   | {
@@ -132,7 +137,7 @@ export type GroupNews =
       readonly members: number
       readonly protocol: string | null
     }
-  /** Offsets that were kept long enough are gone; with the last of them the group. */
+  /** Offsets have expired. `isEnd` is true if the group was deleted with its last offsets. */
   | { readonly of: 'expired'; readonly offsets: number; readonly isEnd: boolean }
 
 export type Farewell =
@@ -151,12 +156,12 @@ export interface MemberName {
   readonly clientHost: string
 }
 
-/** What people may want to know later, who wonder what became of their producers. */
+/** Transaction events that help an operator find out later what happened to producers. */
 export type TransactionNews =
   | ({ readonly of: 'timed out'; readonly timeoutMs: number } & Producer)
-  /** Another producer came with the same transactional id. */
+  /** Aborted because another producer started with the same transactional id. */
   | ({ readonly of: 'replaced' } & Producer)
-  /** Its records may have been lost with a disk. */
+  /** Aborted because its records may have been lost with a disk. */
   | ({ readonly of: 'torn' } & Producer)
   | { readonly of: 'expired' }
 

@@ -1,8 +1,9 @@
 /**
- * Requests of doors that do not speak Kafka's protocol, sent on to the node that has to carry them out: as Kafka's clients would send
- * them, over the connections between nodes. When that node is gone, or leads no more, the next one is asked.
+ * Forwards requests to the node that must handle them, for example on behalf of HTTP, text or embedded clients. They
+ * travel as Kafka requests over the connections between nodes. If that node is down or no longer the leader, the
+ * request goes to its successor.
  *
- * A request may reach two nodes, or one twice: what changes something must stand that.
+ * A request may reach two nodes, or one node twice, so requests that change state must be idempotent.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -24,19 +25,22 @@ export interface ForwardParts {
 export interface Forwarded<A extends Api> {
   readonly api: A
   readonly body: (leader: NodeId) => Draft<A['request']>
-  /** Who has to do it, as far as this node knows: -1 where nobody does. */
+  /** The node that must handle the request according to this node's metadata; -1 if there is none. */
   readonly leader: () => NodeId
-  /** Whether the answer is one of a node that does not lead any more, or not yet. */
+  /** Whether the response says that the node is no longer, or not yet, the leader. */
   readonly hasMoved: (answer: Body<A['response']>) => boolean
   readonly waitMs: number
 }
 
-/** What became of a request. `unknown`: it may have arrived. */
+/** Whether a request was delivered. `unknown` means that it may have arrived. */
 export type Fate = 'arrived' | 'unsent' | 'unknown'
 
-/** Nobody who could do it has answered for so long; within it a new leader is found where there can be one. */
+/**
+ * A request fails after this long without a responding leader. That is enough to elect a new leader if one is
+ * available.
+ */
 const leaderlessMsMax = 1_900
-/** A node that lets an answer wait is asked so often whether it is there at all. */
+/** While a response is outstanding, the target node is pinged at this interval. */
 const checkMs = 500
 const retryMs = 20
 const clientId = 'tidelog'
@@ -48,11 +52,11 @@ export class Forwarder {
     this.#parts = parts
   }
 
-  /** Null when nobody did it in time; then it may have been done all the same. */
+  /** Returns null if no leader responded in time. The request may still have been executed. */
   async ask<A extends Api>(request: Forwarded<A>): Promise<Body<A['response']> | null> {
     const { clock } = this.#parts
     const endMs = clock.monotonicMs() + request.waitMs
-    /** Since when there has been nobody who could do it, but for this one, which did not answer. */
+    /** Since when there has been no leader other than `silent`, the node that last failed to serve the request. */
     let leaderlessMs: number | null = null
     let silent: NodeId | null = null
     for (;;) {
@@ -60,7 +64,7 @@ export class Forwarder {
       const beganMs = clock.monotonicMs()
       if (leader >= 0 && leader !== silent) leaderlessMs = null
       const untilMs = Math.min(endMs, (leaderlessMs ?? endMs) + leaderlessMsMax)
-      // Who was silent is asked again when it is there again.
+      // Resend to a node that failed before only once it responds to a ping.
       const isThere = leader >= 0 && (leader !== silent || (await this.#isThere(leader, untilMs - beganMs)))
       const answer = isThere ? await this.#attempt(leader, request, endMs - clock.monotonicMs()) : null
       if (answer !== null && !request.hasMoved(answer)) return answer
@@ -73,7 +77,7 @@ export class Forwarder {
     }
   }
 
-  /** Asks one node once; null when it does not answer in time. */
+  /** Sends a request to one node, without retries. Returns null if the node does not respond in time. */
   askNode<A extends Api>(
     nodeId: NodeId,
     api: A,
@@ -84,7 +88,7 @@ export class Forwarder {
     return this.#call(nodeId, api, version, body, waitMs)
   }
 
-  /** Sends a request once, whose response only confirms its arrival. */
+  /** Sends a request without retries. The response only confirms that it arrived. */
   async tellNode<A extends Api>(nodeId: NodeId, api: A, body: Draft<A['request']>, waitMs: number): Promise<Fate> {
     const frame = frameOf(api, newestOf(api), body)
     try {
@@ -95,14 +99,17 @@ export class Forwarder {
     }
   }
 
-  /** This node is not, where it cannot be sure that it leads: what waits for others may wait for ever. */
+  /**
+   * Whether a node is reachable. This node counts as unreachable without a lease, because a request that waits for
+   * other nodes might then wait forever.
+   */
   async #isThere(nodeId: NodeId, waitMs: number): Promise<boolean> {
     const { storage } = this.#parts
     if (nodeId === storage.nodeId) return storage.isLeased
     return (await this.#call(nodeId, apis.apiVersions, 0, {}, Math.min(waitMs, checkMs))) !== null
   }
 
-  /** Null when the node is gone, or another leads. */
+  /** Sends the request once. Returns null if the node is unreachable or the leader changes. */
   async #attempt<A extends Api>(
     leader: NodeId,
     request: Forwarded<A>,
@@ -141,7 +148,7 @@ export class Forwarder {
     const frame = frameOf(api, version, body)
     let answer: Rope
     try {
-      // Time may have run out on the way here.
+      // The timeout may already have expired.
       answer = await this.#parts.calls.call(to, frame, Math.max(timeoutMs, 0))
     } catch {
       return null

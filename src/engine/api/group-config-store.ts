@@ -1,6 +1,7 @@
 /**
- * Group configs, as handlers, coordinators and partition leaders read and change them, and the feature level of everything that new
- * kinds of groups store. Configs are metadata, so every node has those of all groups.
+ * Reads and changes group configs for handlers, coordinators and partition leaders. Also raises the feature level that
+ * consumer, share and streams groups need before they store anything. Configs are metadata, so every node has those of
+ * all groups.
  */
 import { type Command, queues } from '../../cluster/commands.ts'
 import { StoredGroupConfigs } from '../../cluster/group-configs.ts'
@@ -11,16 +12,19 @@ import { outdatedNodes } from './propose-at-level.ts'
 
 type Configs = ReadonlyMap<string, string>
 
-/** Every node keeps them in memory, and every snapshot of the metadata has them. */
+/** Limited because every node keeps group configs in memory, and every metadata snapshot contains them. */
 export const configuredGroupsMax = 10_000
 const groupIdCharsMax = 1000
-/** How often a change is made again because another one came first. */
+/** The maximum number of attempts for a change that conflicts with concurrent changes. */
 const attemptsMax = 100
-/** Each takes a second, so this outlasts an election. */
+/** Each failed catch-up takes a second, so this many outlast an election. */
 const catchUpMissesMax = 10
 
 export interface LevelRefusal {
-  /** `UNSUPPORTED_VERSION` until all nodes are upgraded; `COORDINATOR_NOT_AVAILABLE`, which clients retry, without a controller. */
+  /**
+   * `UNSUPPORTED_VERSION` until all nodes are upgraded. `COORDINATOR_NOT_AVAILABLE`, which clients retry, if there is
+   * no controller.
+   */
   readonly error: 'UNSUPPORTED_VERSION' | 'COORDINATOR_NOT_AVAILABLE'
   readonly message: string
 }
@@ -31,14 +35,14 @@ export interface GroupConfigRefusal {
 }
 
 export interface GroupConfigChange<Refusal> {
-  /** What the change makes of the group's overrides, validated. It is called again if another change came first. */
+  /** Computes and validates the group's new overrides. Called again after a conflict with a concurrent change. */
   readonly apply: (before: Configs) => Configs | Refusal
   readonly validateOnly?: boolean
   readonly onChanged?: (before: Configs, after: Configs) => void
 }
 
 export interface GroupConfigStoreParts {
-  /** Null while the disk is recovered. */
+  /** Returns null during crash recovery. */
   readonly metadata: () => Metadata | null
   readonly propose: (command: Command) => Promise<Outcome>
   readonly catchUp: () => Promise<boolean>
@@ -56,7 +60,7 @@ export class GroupConfigStore {
     this.#parts = parts
   }
 
-  /** What was set for the group, as far as this node's metadata has come. The same object until it changes. */
+  /** The group's config overrides according to this node's metadata. Returns the same object until they change. */
   overrides(groupId: string): Configs {
     return this.#stored.of(groupId).configs
   }
@@ -72,7 +76,7 @@ export class GroupConfigStore {
     return () => this.#listeners.delete(listener)
   }
 
-  /** To be called after the metadata has changed. */
+  /** Call after the metadata has changed. */
   follow(): void {
     const stored = this.#stored
     if (stored === this.#followed.stored && stored.changes === this.#followed.changes) return
@@ -86,8 +90,9 @@ export class GroupConfigStore {
   }
 
   /**
-   * To be awaited before anything of a consumer, share or streams group is stored: earlier releases would drop such records. It raises
-   * the feature level if all nodes know it, which rules out a downgrade. Null when the cluster is at that level.
+   * Must be awaited before a consumer, share or streams group stores anything, because earlier releases would drop such
+   * records. Raises the feature level if all nodes support it, which prevents a downgrade. Returns null once the
+   * cluster is at that level.
    */
   async requireLevel(): Promise<LevelRefusal | null> {
     if (this.hasLevel) return null
@@ -97,14 +102,17 @@ export class GroupConfigStore {
     return this.#raising
   }
 
-  /** Null when the overrides are as asked for, durable and known to this node. A change that changes nothing raises no feature level. */
+  /**
+   * Returns null once the new overrides are durable and applied on this node. A change without effect does not raise
+   * the feature level.
+   */
   async change<Refusal extends { readonly error: string }>(
     groupId: string,
     { apply, validateOnly = false, onChanged }: GroupConfigChange<Refusal>,
   ): Promise<Refusal | GroupConfigRefusal | null> {
     if (groupId === '') return { error: 'INVALID_REQUEST', message: 'The group id is empty.' }
     for (let attempt = 0, misses = 0; attempt < attemptsMax; attempt++) {
-      // A node that lags would take the removal of a config that it has not heard of for done.
+      // Catch up first, or a lagging node would treat the removal of a config that it has not seen yet as already done.
       if (!(await this.#parts.catchUp())) {
         if (++misses === catchUpMissesMax) return undecided
         continue
@@ -135,7 +143,8 @@ export class GroupConfigStore {
   }
 
   async #raiseLevel(): Promise<LevelRefusal | null> {
-    // The last node may just have been upgraded. Asking first also keeps clients that retry from filling the metadata log.
+    // Catch up first, because the last node may just have been upgraded. Checking before proposing also keeps retrying
+    // clients from filling the metadata log.
     if (this.#parts.metadata() === null || !(await this.#parts.catchUp())) return noController
     if (this.hasLevel) return null
     const outdated = this.#whyOutdated()
@@ -161,7 +170,7 @@ export class GroupConfigStore {
     return { error: 'INVALID_REQUEST', message }
   }
 
-  /** Null if it is not known what became of the command. */
+  /** Proposes a command. Returns null if its outcome is unknown. */
   async #decide(command: Command): Promise<Outcome | null> {
     try {
       const outcome = await this.#parts.propose(command)
@@ -174,7 +183,7 @@ export class GroupConfigStore {
   }
 }
 
-/** Not UNSUPPORTED_VERSION: kafka-configs would replace the message by one about the API. */
+/** Avoids UNSUPPORTED_VERSION, because kafka-configs would replace its message with one about the API version. */
 function asConfigRefusal(refusal: LevelRefusal | null): GroupConfigRefusal | null {
   if (refusal === null) return null
   return refusal.error === 'UNSUPPORTED_VERSION' ? { error: 'INVALID_REQUEST', message: refusal.message } : undecided

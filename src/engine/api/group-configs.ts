@@ -9,7 +9,7 @@ type ConfigStorage = Pick<Storage, 'nodeId' | 'brokerConfigs' | 'catchUp' | 'onC
 
 const stores = new WeakMap<ConfigStorage, GroupConfigStore>()
 
-/** The node's one store of group configs. It lives as long as the storage. */
+/** Returns the node's single `GroupConfigStore`, which lasts as long as the storage. */
 export function groupConfigsOf(storage: ConfigStorage): GroupConfigStore {
   const known = stores.get(storage)
   if (known !== undefined) return known
@@ -29,7 +29,7 @@ interface Parsed {
   readonly byOverrides: WeakMap<object, GroupConfig>
 }
 
-/** By the configs that a broker was started with. */
+/** A cache of parsed group configs, keyed by the configs that a broker was started with. */
 const parsed = new WeakMap<object, Parsed>()
 
 /** Cheap enough for every request. The result is the same object until the group's or the broker's configs change. */
@@ -46,8 +46,9 @@ export function groupConfigOf({ storage, configs: { given } }: GroupConfigParts,
 export type GroupConfigValues = { readonly [Name in GroupConfigName]?: string | number | boolean | null | undefined }
 
 /**
- * Changes all of these configs or none, and leaves the others. `defaults` are set only where the group has no override. It checks no
- * ACL. Null when the change is durable and known to this node; other nodes follow within moments.
+ * Sets the given configs atomically and leaves the others unchanged. `defaults` are set only where the group has no
+ * override. Checks no ACL. Returns null once the change is durable and applied on this node; other nodes follow
+ * shortly.
  */
 export function setGroupConfigs(
   { storage, configs: { given } }: GroupConfigParts,

@@ -1,13 +1,13 @@
 /**
- * What clients have no API for: requests that only nodes send each other, and what the command line asks (`sweepStore`, backups). They go the way of all
- * requests, and clients are told that there is no such API.
+ * tidelog's internal APIs, for which Kafka has no equivalent: requests between nodes, and requests of the command line
+ * (`sweepStore`, backups). They are dispatched like any other request, but are hidden from clients.
  */
 
 import type { NodeId } from '../../base/ids.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 
-/** Far from the keys that Kafka gives out. */
+/** API keys, far from those that Kafka assigns. */
 export const peerKeys = {
   take: 20_000,
   settle: 20_001,
@@ -76,7 +76,7 @@ export function peerApi<Request extends Api['request'], Response extends Api['re
   return { key, name, request, response, versions, advertised: versions, flexibleSince }
 }
 
-/** Asks another node once; null when it does not answer in time. */
+/** Sends a request to another node, without retries. Returns null if the node does not respond in time. */
 export type AskNode = <A extends Api>(
   nodeId: NodeId,
   api: A,

@@ -1,4 +1,4 @@
-/** Commands that programs before this one do not know. */
+/** Proposes metadata commands that earlier releases do not know, raising the feature level first. */
 
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Command, levelOf } from '../../cluster/commands.ts'
@@ -9,28 +9,32 @@ import type { Node } from '../../node/node.ts'
 
 export type Proposer = Pick<Node, 'metadata' | 'propose'>
 
-/** A node raises the feature level when it first needs it; until then the program before this one can still be gone back to. */
+/** Raises the feature level only when a command first needs it, so that a downgrade stays possible until then. */
 export async function proposeAtLevel(node: Proposer, command: Command, requestId?: TopicId): Promise<Outcome> {
   return (await raiseLevel(node, levelOf(command))) ?? node.propose(command, undefined, requestId)
 }
 
-/** Null where the cluster is at that level; else why it is not. */
+/** Returns null once the cluster is at `level`, or else the refusal. */
 export async function raiseLevel(node: Proposer, level: number): Promise<Outcome | null> {
   if (node.metadata.featureLevel >= level) return null
   const outcome = await node.propose({ do: 'setFeatureLevel', level })
   return outcome.ok || outcome.error === 'STALE' ? null : outcome
 }
 
-/** Registered nodes whose program does not know the level. */
+/** The registered nodes whose release does not support `level`. */
 export function outdatedNodes({ nodes, featureLevel }: Metadata, level: number): NodeId[] {
   if (featureLevel >= level) return []
   return [...nodes].filter(([, node]) => node.featureLevel < level && node.diskId !== noDisk).map(([nodeId]) => nodeId)
 }
 
-/** For what an operator does after a loss: a dead node of an earlier release would block the level for ever. It must be upgraded before it returns. */
+/**
+ * Raises the feature level even if outdated nodes are down. Used for an operator's recovery after a loss, which a dead
+ * node of an earlier release would otherwise block forever. Such a node must be upgraded before it returns.
+ */
 export async function raiseLevelPastDownNodes(node: Proposer, level: number): Promise<Refused | null> {
   const passedOver = outdatedNodes(node.metadata, level)
-  // A node that runs an earlier release would stop at the forced command, and refuses the plain one like all others.
+  // Force only if all outdated nodes are down. A running one would stop at the forced command, whereas it refuses the
+  // plain one like every other node.
   const mayForce = passedOver.length > 0 && passedOver.every(nodeId => node.metadata.nodes.get(nodeId)?.isUp === false)
   const outcome = mayForce
     ? await node.propose({ do: 'forceFeatureLevel', level, passedOver })

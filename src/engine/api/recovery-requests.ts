@@ -1,4 +1,7 @@
-/** The requests of `tidelog cluster recover`: the command line's, and the one with which a node asks the other survivors. */
+/**
+ * The requests of `tidelog cluster recover`: the one that the command line sends, and the one with which a node surveys
+ * the other surviving nodes.
+ */
 import { diskId, nodeId, offset, segmentId } from '../../cluster/record-tables.ts'
 import {
   array,
@@ -19,13 +22,13 @@ const request = message({
   name: 'RecoverClusterRequest',
   ...peerTable('recoverCluster'),
   body: {
-    /** Null: the whole cluster. */
+    /** Null for the whole cluster. */
     topic: nullableString,
-    /** -1: every partition of the topic that needs it. */
+    /** -1 for every partition of the topic that needs recovery. */
     partition: int32,
-    /** False: only the plan is wanted. */
+    /** If false, only the plan is returned. */
     isAccepted: bool,
-    /** Of the plan that the operator accepted; nothing is done if other nodes are missing by now. */
+    /** The missing nodes in the plan that the operator accepted. Nothing is done if the set has changed since. */
     missingNodes: array(nodeId),
   },
 })
@@ -37,14 +40,14 @@ const response = message({
     errorCode: int16,
     /** Why there is no plan, or why it was not carried out. */
     refusal: nullableString,
-    /** The node whose metadata the cluster goes on with. */
+    /** The node whose metadata the cluster continues with. */
     source: nodeId,
     survivors: array(nodeId),
     missingNodes: array(nodeId),
     /** Missing nodes of an earlier release, which must be upgraded before they return. */
     outdatedNodes: array(nodeId),
     losses: array(struct({ topic: string, partition: int32, kind: string, from: int64, to: int64 })),
-    /** Losses beyond those listed. */
+    /** The number of further losses that are not listed. */
     leftOut: int32,
   },
 })
@@ -66,14 +69,14 @@ const surveyResponse = message({
   body: {
     nodeId,
     diskId,
-    /** Its latest boot that was registered. */
+    /** The node's latest registered incarnation. */
     incarnation: int64,
-    /** -1: it knows of none. */
+    /** -1 if the node knows of no controller. */
     controller: nodeId,
-    /** The end of its metadata log. */
+    /** The term and index of the last entry in the node's metadata log. */
     lastTerm: int64,
     lastIndex: int64,
-    /** Without those that are known to be corrupt. */
+    /** The node's replicas, except those known to be corrupt. */
     replicas: array(
       struct({ topicId: uuid, partition: int32, segment: segmentId, base: offset, end: offset, bytes: int64 }),
     ),

@@ -1,4 +1,4 @@
-/** Users, rules and quotas, as handlers ask for them and change them: all of it is metadata, the same on every node. */
+/** Reads and changes users, ACLs and quotas for the handlers. They are metadata, so they are the same on every node. */
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { SecurityCommand, SecurityState } from '../../cluster/security-state.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -13,12 +13,15 @@ export class SecurityStore {
     this.#propose = propose
   }
 
-  /** As far as this node's metadata has come. Another object when the metadata was restored. */
+  /**
+   * The state according to this node's metadata. It is a new object after the metadata has been restored from a
+   * snapshot.
+   */
   get state(): SecurityState {
     return this.#state()
   }
 
-  /** Durable, and known to this node, when it resolves. */
+  /** When this resolves, the change is durable and applied on this node. */
   async change(command: SecurityCommand): Promise<ChangeOutcome> {
     return changeOutcomeOf(await this.#propose(command))
   }

@@ -1,4 +1,4 @@
-/** Where a segment lies according to its metadata: on which other nodes, and whether in the object store. */
+/** Where a segment is stored according to its metadata: on which other nodes, and whether in the object store. */
 
 import type { NodeId } from '../../base/ids.ts'
 import { isArchived, type Segment } from '../../chain/segment.ts'
@@ -6,12 +6,15 @@ import type { Node } from '../../node/node.ts'
 import type { SegmentPlace } from './storage.ts'
 
 export function placeOf(segment: Segment): SegmentPlace {
-  // An empty one needs no archive.
+  // An empty segment has no objects in the store, so it counts as on disk.
   if (segment.archive.length === 0 || !isArchived(segment)) return 'disk'
   return segment.replicas.length === 0 ? 'store' : 'both'
 }
 
-/** Nodes that may have batches of the segment, those with a complete replica first, then those of this node's rack. A corrupt replica still has the rest. */
+/**
+ * The other nodes that may have batches of the segment: those with a complete replica first, then those in this node's
+ * rack. Corrupt replicas are included, because their other batches are still readable.
+ */
 export function otherReplicas(node: Node, { replicas, complete }: Segment): NodeId[] {
   const { nodes } = node.metadata
   const isComplete = (nodeId: NodeId) => complete?.includes(nodeId) ?? true

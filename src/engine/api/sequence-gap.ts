@@ -1,4 +1,4 @@
-/** The refusal of a batch that is certainly not in the log, because an earlier one of its producer is missing. */
+/** The error for a batch that is certainly not in the log because an earlier batch of its producer is missing. */
 import type { Refused } from './storage.ts'
 
 export const behindGap: Refused = {
@@ -6,5 +6,8 @@ export const behindGap: Refused = {
   message: 'an earlier batch of this producer is missing',
 }
 
-/** By its message, which is all that tells it from other refusals of that code when another node leads. */
+/**
+ * Compares the message, which is all that distinguishes this error from others with the same code when it comes from
+ * another node.
+ */
 export const isBehindGap = ({ message }: Refused): boolean => message === behindGap.message

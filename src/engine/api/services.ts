@@ -8,21 +8,24 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { AskNode } from './peer-api.ts'
 import type { RecoverRequest, RecoverResponse, Survey, SurveyRequest } from './recovery-requests.ts'
 
-/** Of an engine with an object store. */
+/** The sweep that deletes orphaned objects. Exists only on an engine with an object store. */
 export interface Sweeping {
   readonly isLeader: boolean
   readonly figures: SweepFigures
   goOn(): void
 }
 
-/** Where relayed requests and responses cross zones. Objects last for a minute. */
+/**
+ * The object store through which relayed requests and responses cross availability zones. Its objects are kept for a
+ * minute.
+ */
 export interface RelayStore {
   readonly limits: {
-    /** Between two objects, unless one reaches its largest size. */
+    /** The interval between two objects, unless one reaches its maximum size sooner. */
     readonly intervalMs: number
     readonly objectBytesMin: number
     readonly objectBytesMax: number
-    /** Of what one node reads from an object. */
+    /** The minimum size of the part of an object that is meant for one node. */
     readonly partBytesMin: number
   }
   /** Resolves to the key of the new object. */
@@ -31,19 +34,19 @@ export interface RelayStore {
 }
 
 export interface SweepFigures {
-  /** As the last look at each folder found them. */
+  /** The number of orphaned objects, as of the last scan of each folder. */
   readonly orphans: number
   readonly removed: number
-  /** Why nothing is deleted any more; null when all is well. */
+  /** Why the sweep has stopped deleting; null while it runs normally. */
   readonly stopped: string | null
-  /** Some of the keys that it stopped at. */
+  /** Some of the keys that caused the sweep to stop. */
   readonly examples: readonly string[]
 }
 
-/** What a node says of itself. */
+/** A node's report on its uploads. */
 export interface UploadReport {
   readonly ordered: ReadonlySet<SegmentId>
-  /** It has failed with these, and leaves them alone for a while. */
+  /** Segments whose upload failed. The node does not retry them for a while. */
   readonly postponed: ReadonlySet<SegmentId>
 }
 
@@ -66,11 +69,11 @@ export interface CorruptReplica extends PartitionId {
 }
 
 export interface RepairService {
-  /** On this node, and not repaired yet. */
+  /** This node's corrupt replicas that are not repaired yet. */
   corruptReplicas(): CorruptReplica[]
-  /** Null where this node has no valid seal file of the segment. */
+  /** Returns null if this node has no valid seal file for the segment. */
   sealOf(segment: SegmentId): Promise<SealBody | null>
-  /** False where this node does not write that segment. */
+  /** Rolls the segment. Returns false if this node is not its writer. */
   roll(partition: PartitionId, segment: SegmentId): boolean
 }
 
@@ -80,7 +83,7 @@ export interface CorruptSegment {
   readonly segment: Segment
   /** Nodes that know their replica to be corrupt. */
   readonly nodes: NodeId[]
-  /** The first retained offset that no place can supply; null where none is known. */
+  /** The first retained offset that neither a replica nor the object store can supply; null if none is known. */
   unreadable: Offset | null
 }
 
@@ -91,7 +94,7 @@ export interface CorruptionReport {
 }
 
 export interface UploadService {
-  /** Replaces all earlier orders. */
+  /** Sets the segments that this node must upload, replacing all earlier orders. */
   order(segments: readonly SegmentId[]): void
   readonly report: UploadReport
 }
@@ -99,15 +102,18 @@ export interface UploadService {
 /** Receives the files of a segment that another node has compacted. */
 export interface ReplicaReceiver {
   take(staged: Staged, piece: Piece): Promise<KafkaErrorName>
-  /** The identity under which this node has a complete replica; null if it has none. */
+  /** Confirms that this node has a complete replica, by returning its disk id and incarnation. Null if it has none. */
   vouch(staged: Staged, said: Vouched): Promise<{ diskId: DiskId; incarnation: number } | null>
 }
 
 export interface RecoveryService {
-  /** `advice`: what the operator can do about a majority that has been missing for too long; else null. */
+  /** `advice` tells the operator what to do if the quorum has been missing for too long. Otherwise it is null. */
   readonly watch: { readonly advice: string | null }
   survey(request: SurveyRequest): Survey
-  /** `isForwarded`: another survivor has authorized the request, and found this node's log the newest. */
+  /**
+   * `isForwarded` means that another surviving node has authorized the request and found that this node has the newest
+   * metadata log.
+   */
   recover(request: RecoverRequest, others: Survivors, isForwarded: boolean): Promise<RecoverResponse>
 }
 

@@ -1,9 +1,9 @@
 /**
- * What the request handlers ask of the engine beneath them: nodes, topics, and one log per partition. The handlers know nothing
- * of journals, segments or Raft; the engine (`engine/engine.ts`) knows nothing of requests.
+ * The interface between the request handlers and the engine: nodes, topics, and one log per partition. The handlers
+ * know nothing of journals, segments or Raft; the engine (`engine/engine.ts`) knows nothing of requests.
  *
- * Every node tells the same of nodes, topics and leaders, each as far as its metadata has come. A partition's log is asked
- * of its leader, and by consumers of a read replica: what others tell of its offsets may be old.
+ * Every node reports the same nodes, topics and leaders, except that its metadata may lag. Requests for a partition's
+ * log go to its leader, or for consumers also to a read replica. Offsets reported by other nodes may be stale.
  */
 
 import type { Backups } from '../../backup/backups.ts'
@@ -40,78 +40,99 @@ import type {
 export interface Storage {
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Of this process; what the cluster knows may be behind. */
+  /** The incarnation of this process. The cluster metadata may still have an older one. */
   readonly incarnation: number
-  /** Whether this node may act as a leader at this moment: nobody can have taken over from it. Always true for a node by itself. */
+  /**
+   * Whether this node holds a lease and may act as a leader now, because no other node can have taken over. Always true
+   * on a standalone broker.
+   */
   readonly isLeased: boolean
-  /** It has had no lease for longer than an election or a busy moment explains. Left out where there are no leases. */
+  /**
+   * Whether this node has had no lease for longer than an election or a short overload explains. Omitted if there are
+   * no leases.
+   */
   readonly isCutOff?: boolean
-  /** The time that the cluster goes by, and which nodes' clocks are wrong. A standalone node has none. */
+  /** The cluster's agreed time, and which nodes' clocks are wrong. A standalone broker has none. */
   readonly clusterClock?: ClusterClock | null
-  /** The members of the cluster, alive or not, in order of id; this one is among them. A list is never changed afterwards. */
+  /** All nodes of the cluster, up or down, ordered by id and including this one. A returned list is never modified. */
   nodes(): readonly ClusterNode[]
   /**
-   * Brings this node's metadata to where Raft's leader was when it was asked. False after a bounded wait without a quorum.
-   * True proves more than a lease does, because the controller replaces a leader whose connection broke before its lease is over: no
-   * other node had taken over what this node leads now. Always true on a standalone node.
+   * Brings this node's metadata up to the Raft leader's state at the time of the call. Returns false after a bounded
+   * wait without a quorum. Always true on a standalone broker.
+   *
+   * True proves that no other node had taken over the partitions that this node leads. A lease does not prove that,
+   * because the controller replaces a leader whose connection broke before its lease expires.
    */
   catchUp(): Promise<boolean>
   /**
-   * Calls back after the metadata changed: topics came, grew or went, a partition has another leader or leader epoch, a node came
-   * or went. Returns the unsubscriber.
+   * Calls `listener` after a metadata change: a topic was created, grown or deleted, a partition's leader or leader
+   * epoch changed, or a node joined or left. Returns a function that unsubscribes.
    */
   onChange(listener: () => void): () => void
   /** All topics, in order of name. */
   topics(): readonly Topic[]
   topicByName(name: string): Topic | undefined
   topicById(id: TopicId): Topic | undefined
-  /** Resolves when this node knows the topic and its partitions take requests; its outcome is the same for a retry. */
+  /** Resolves when this node knows the topic and its partitions accept requests. A retry gets the same outcome. */
   createTopic(spec: TopicSpec): Promise<CreateOutcome>
-  /** Resolves when the topic is gone from the metadata; its files go in the background. */
+  /** Resolves when the topic is removed from the metadata. Its files are deleted in the background. */
   deleteTopic(id: TopicId): Promise<KafkaErrorName>
   /**
-   * Lets a topic grow to `total` partitions, the new ones on the nodes of `assignments` where it is given. Resolves when they take
-   * requests; a retry of the same is refused, not repeated.
+   * Grows a topic to `total` partitions, placing the new ones by `assignments` if given. Resolves when they accept
+   * requests. A retry of the same change is refused, not applied twice.
    */
   createPartitions(id: TopicId, total: number, assignments?: Assignments): Promise<GrowOutcome>
   /**
-   * Gives partitions of a topic other replicas, the preferred leader first; null stops a move that is under way. One outcome each,
-   * in order, when the metadata has them; copies follow by themselves, the leader too where it is not among them.
+   * Reassigns partitions of a topic. Each move lists the new replicas, preferred leader first, or null to cancel a
+   * reassignment in progress. Resolves with one outcome for each move once the metadata has them. The data then moves
+   * in the background, and so does leadership if the leader is not a new replica.
    */
   reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]>
   /** Removes all assignments of a topic. `UNSUPPORTED_VERSION` while a node runs an earlier release. */
   unassign?(id: TopicId): Promise<ChangeOutcome>
-  /** Lets each partition of a topic have so many replicas; where and when is the cluster's to choose. Another factor removes its assignments. */
+  /**
+   * Sets a topic's replication factor. The cluster chooses where and when replicas are added or removed. Changing the
+   * factor removes the topic's assignments.
+   */
   replicate(id: TopicId, factor: number): Promise<ChangeOutcome>
-  /** Hands partitions of a topic over to the node named; one outcome each, in order, when it leads. */
+  /**
+   * Transfers the leadership of partitions to the named nodes. Resolves with one outcome for each election, in order,
+   * once those nodes lead.
+   */
   electLeaders(id: TopicId, elections: readonly Election[]): Promise<readonly ChangeOutcome[]>
   /**
-   * Puts `configs`, already validated, in the place of all of a topic's overrides, if it is still at `version`. Durable, and in
-   * effect on the open partitions, when it resolves.
+   * Replaces all of a topic's config overrides with the already validated `configs`, if the topic is still at
+   * `version`. When this resolves, the change is durable and in effect on the open partitions.
    */
   configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>): Promise<KafkaErrorName | 'STALE'>
-  /** Before a topic leaves the object store: null when what that has of it can be forgotten, as all nodes know how. */
+  /**
+   * Call before disabling tiered storage for a topic. Raises the feature level for that, and returns null on success or
+   * else the reason.
+   */
   whyNoTopicLeavesStore?(): Promise<string | null>
-  /** Why no topic can have `tidelog.flush=store`; null where one can. */
+  /** Why no topic can have `tidelog.flush=store`; null if topics can. */
   whyNotStored?(): Promise<string | null>
-  /** A block of producer ids nobody else ever gets. */
+  /** Allocates a block of producer ids that is never given out again. */
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>
-  /** Where the data lies, and the room on that file system. */
+  /** The data directory, with the capacity and free space of its file system. */
   logDirs(): Promise<readonly LogDir[]>
-  /** Users, rules and quotas. */
+  /** Users, ACLs and quotas. */
   readonly security: SecurityStore
   readonly brokerConfigs: BrokerConfigStore
   /** The members of the metadata's Raft group, as this node knows them. */
   quorum(): Quorum
-  /** Left out where there is no cluster beneath it. */
+  /** Omitted by implementations without a cluster. */
   readonly health?: Health
-  /** Told by the broker how segments are read that this node has no copy of; left out where there are no other nodes. */
+  /**
+   * The broker calls this to supply the way to read segments of which this node has no replica. Omitted if there are no
+   * other nodes.
+   */
   readElsewhere?(others: OtherCopies): void
-  /** What other nodes bring here that they have compacted. */
+  /** Receives the segments that other nodes have compacted. */
   readonly compactor?: { readonly received: ReplicaReceiver }
   /** What other nodes need from this one to repair a corrupt replica. */
   readonly integrity?: RepairService
-  /** Who is told by the controller what to bring into the object store; null where there is none. */
+  /** Tiered storage, including the uploader that takes the controller's upload orders. Null without an object store. */
   readonly archive?: {
     readonly uploader: UploadService
     readonly relayObjects?: RelayStore
@@ -120,28 +141,31 @@ export interface Storage {
     missingObjects?(): readonly NodeProblem[]
   } | null
   readonly diskless?: { reachesStore(volume: string): Promise<boolean> } | null
-  /** Left out where there can be neither an object store nor a restore. */
+  /** Omitted by implementations that support neither an object store nor a restore. */
   readonly history?: History
-  /** Left out where there is no disk. */
+  /** Omitted by implementations without a disk. */
   readonly backups?: Backups
   /** Null without an object store. */
   sweeping?(): Sweeping | null
-  /** Left out where there are no other nodes to lose. */
+  /** Omitted if there are no other nodes that could be lost. */
   readonly recovery?: RecoveryService
 }
 
-/** What health needs to know beside nodes and partitions. */
+/** The inputs of the health report other than nodes and partitions. */
 export interface Health {
   readonly departures: DepartureService
-  /** An internal topic gets so many replicas as soon as there are nodes for them. Until it has, the cluster is not healthy. */
+  /**
+   * Declares the replication factor that an internal topic gets once there are enough nodes. Until the topic has it,
+   * the cluster is not healthy.
+   */
   expectReplicas(topicName: string, replicas: number): void
-  /** The replication factor that a topic is about to be given; 0 where it has what it should. */
+  /** The replication factor that a topic is about to be given; 0 if no change is due. */
   replicasDue(topic: Pick<Topic, 'name' | 'replicationFactor'>): number
-  /** About the members of the cluster. */
+  /** Problems and notes about the cluster's nodes. */
   findings(): Findings
   /** Adds a source of `ownProblems`. */
   addProblems(source: () => readonly NodeProblem[]): void
-  /** What only this node knows of. */
+  /** Problems that only this node knows of. */
   ownProblems(): readonly NodeProblem[]
   /** Adds a source of `ownNotes`. */
   addNotes(source: () => readonly ClusterNote[]): void
@@ -151,7 +175,7 @@ export interface Health {
   ownCorruption(): CorruptionReport
   /** This node started from a backup, and has not yet corrected what the metadata says of its replicas. */
   readonly isRestoring: boolean
-  /** Producers of stored topics have waited long for the object store at this node. */
+  /** Whether producers of diskless topics have waited a long time for the object store on this node. */
   readonly waitsForStore: boolean
   /** A sentence for each worker thread or background task of this node that does not work. */
   readonly serviceFailures: readonly string[]
@@ -161,35 +185,45 @@ export interface Health {
     readonly nodeProblems: readonly ClusterProblem[]
     readonly nodeNotes: readonly ClusterNote[]
   }>
-  /** A command of feature level 10, which a node of an earlier release that is down does not block. */
+  /** Proposes a command of feature level 10. A node of an earlier release that is down does not block it. */
   proposeRepair(command: Command): Promise<Outcome>
 }
 
-/** What came out of an object store, and what is in it. */
+/** Tells what a restore from the object store brought back, and what a future restore would. */
 export interface History {
-  /** Where a partition ended when its cluster was last restored; later where that is deleted by now. Null: it never was. */
+  /**
+   * The partition's end offset at the cluster's last restore, or a later offset if that part of the log has since been
+   * deleted. Null if the cluster was never restored.
+   */
   restoredEnd(id: PartitionId): Offset | null
   /**
-   * Ends the open segment. True when the store has all of the partition up to there, and would give it back: at once without a store,
-   * after any time with one. False when this node stops.
+   * Seals the open segment and waits, without a timeout, until a restore from the object store would bring back the
+   * partition up to there. Returns true then, or immediately without an object store. Returns false if this node stops
+   * or loses the leadership.
    */
   whenStored(id: PartitionId): Promise<boolean>
 }
 
-/** Copies of segments on other nodes. Null where no holder gave anything in time. */
+/** Reads segment replicas on other nodes. Each method returns null if none of `holders` supplied a result in time. */
 export interface OtherCopies {
-  /** Left out where nothing is compacted or uploaded. */
+  /** Omitted if nothing is compacted or uploaded. */
   readonly ask?: AskNode
-  /** Of the whole segment at `within`. */
+  /** The transactions of the whole segment that contains the offset `within`. */
   transactions(id: PartitionId, holders: readonly NodeId[], within: Offset): Promise<SegmentTransactions | null>
-  /** With `onRefusal` the caller knows that there is a batch at the offset, and is told the error of each holder that responds without it. */
+  /**
+   * Pass `onRefusal` if a batch is known to exist at the offset. It receives the error of each holder that responds
+   * without that batch.
+   */
   read(
     id: PartitionId,
     holders: readonly NodeId[],
     request: ReadRequest,
     onRefusal?: (error: KafkaErrorName) => void,
   ): Promise<CopyRead | null>
-  /** In the segment at `within`; a time of null is the highest. */
+  /**
+   * Finds a record by timestamp in the segment that contains the offset `within`. A null timestamp finds the highest
+   * one.
+   */
   find(
     id: PartitionId,
     holders: readonly NodeId[],
@@ -204,7 +238,7 @@ export interface TopicSpec {
   readonly name: string
   readonly partitions: number
   readonly replicationFactor: number
-  /** Where each partition's replicas lie; chosen by the cluster when left out. */
+  /** The replicas of each partition. If omitted, the cluster chooses them. */
   readonly assignments?: Assignments
   /** Overrides as given by the client, already validated by `config/topic-settings.ts`. */
   readonly configs: ReadonlyMap<string, string>
@@ -216,7 +250,7 @@ export type CreateOutcome =
 
 export type GrowOutcome = ChangeOutcome
 
-/** Of each partition its replicas, the preferred leader first. */
+/** The replicas of each partition, preferred leader first. */
 export type Assignments = readonly (readonly NodeId[])[]
 
 export interface Move {
@@ -232,20 +266,20 @@ export interface Election {
 export interface ClusterNode {
   readonly nodeId: NodeId
   readonly isUp: boolean
-  /** Left out where there is no disk. */
+  /** Omitted by implementations without a disk. */
   readonly diskId?: DiskId
-  /** Its newest process that is known: each has a higher number than those before. */
+  /** The node's latest known incarnation. The number rises with each start of its process. */
   readonly incarnation: number
   readonly rack: string | null
-  /** The highest that its program knows. */
+  /** The highest feature level that the node's release supports. */
   readonly featureLevel?: number
-  /** Left out for both. */
+  /** Omitted for a node that is both a broker and a storage node. */
   readonly role?: NodeRole
-  /** Left out for a node that stays. */
+  /** Omitted unless the node is draining or lost. */
   readonly state?: Drain['state']
   /**
-   * Where its listeners are reached, as it registered them. Empty for a node that never had peers: its clients are told the
-   * address by which they came.
+   * The listener addresses that the node registered. Empty for a node that never had peers, which advertises to each
+   * client the address that the client connected to.
    */
   readonly addresses: readonly NodeAddress[]
 }
@@ -257,10 +291,10 @@ export interface LogDir {
 }
 
 export interface Quorum {
-  /** The cluster's controller; -1 where none is known. */
+  /** The cluster's controller; -1 if none is known. */
   readonly leaderId: NodeId
   readonly leaderEpoch: number
-  /** The last entry of the metadata's log that is committed. */
+  /** The index of the last committed entry of the metadata log. */
   readonly highWatermark: number
   readonly voters: readonly QuorumMember[]
   readonly observers: readonly QuorumMember[]
@@ -268,13 +302,16 @@ export interface Quorum {
 
 export interface QuorumMember {
   readonly nodeId: NodeId
-  /** Of the node's disk: 32 hex digits. */
+  /** The id of the node's disk: 32 hex digits. */
   readonly directoryId: DiskId
   readonly logEndOffset: number
-  /** Wall times as the leader knows them; of the leader itself, now. -1 where nothing is known. */
+  /**
+   * `lastFetchMs` and `lastCaughtUpMs` are wall clock times as the Raft leader knows them: the current time for the
+   * leader itself, and -1 if unknown.
+   */
   readonly lastFetchMs: number
   readonly lastCaughtUpMs: number
-  /** Of an observer: the voters are enough, and it does not wait to become one. */
+  /** True for an observer that is not waiting to become a voter, because there are enough voters. */
   readonly staysLearner?: boolean
 }
 
@@ -283,85 +320,108 @@ export interface Topic {
   readonly name: string
   /** Rises with every change of its configs and of its number of partitions. */
   readonly version: number
-  /** One of Kafka's own (`config/topic-names.ts`): clients neither write nor delete it. */
+  /**
+   * Whether this is one of Kafka's internal topics (`config/topic-names.ts`), which clients can neither write nor
+   * delete.
+   */
   readonly internal: boolean
   readonly configs: ReadonlyMap<string, string>
   readonly settings: TopicSettings
-  /** Replicas that its partitions are to have, now or when there are nodes enough. */
+  /** The target number of replicas for each partition, reached once there are enough nodes. */
   readonly replicationFactor: number
   readonly partitions: readonly PartitionStore[]
 }
 
-/** The same object as long as its topic is there, whoever leads it. */
+/** One partition and its log. The object stays the same while its topic exists, even when the leader changes. */
 export interface PartitionStore {
   readonly topicId: TopicId
   readonly index: number
-  /** -1 where there is none: nobody can write, and nobody knows the end. */
+  /** -1 if there is no leader. The partition then cannot be written, and its end offset is unknown. */
   readonly leader: NodeId
-  /** Rises with every change of the leader, and when the same node leads again after it was gone. */
+  /** Rises with every leader change, and when the same node leads again after being down. */
   readonly leaderEpoch: LeaderEpoch
-  /** Who has copies or is to have them: first those that shall stay, the preferred leader at their head. */
+  /**
+   * The nodes that have or will get replicas. Those that are to stay come first, starting with the preferred leader.
+   */
   readonly replicas: readonly NodeId[]
-  /** Replicas that are up and lack no retained segment. The leader need not be one: it reads what it lacks from other nodes. */
+  /**
+   * Replicas that are up and have every retained segment. The leader need not be one, because it reads missing segments
+   * from other nodes.
+   */
   readonly inSyncReplicas: readonly NodeId[]
-  /** The replicas that really exist, over all retained segments. */
+  /** The replicas that actually exist, over all retained segments. */
   readonly redundancy: Redundancy
-  /** The nodes that it was assigned to, the preferred leader first; empty where the cluster chooses. */
+  /** The nodes that the partition was explicitly assigned to, preferred leader first. Empty if the cluster chooses. */
   readonly assignment?: readonly NodeId[]
-  /** Of `replicas`, those that come and those that go, while the partition is being moved; null otherwise. */
+  /** During a reassignment, the entries of `replicas` that are being added and removed; null otherwise. */
   readonly move: { readonly adding: readonly NodeId[]; readonly removing: readonly NodeId[] } | null
-  /** False where this node leads and does not know yet how far the log reaches. What is asked of offsets is put off. */
+  /**
+   * Whether this node leads the partition and knows its log end offset. Until a new leader knows it, requests that
+   * depend on offsets are deferred.
+   */
   readonly isReady: boolean
-  /** No other node can have taken it over, even if this node has no lease: it is standalone, or leads with the only replica. */
+  /**
+   * True if no other node can have taken over the partition, even without a lease: this node is standalone, or it leads
+   * and has the only replica.
+   */
   readonly isIrreplaceable: boolean
-  /** A former leader that lost its connection may still hold its lease, and act as the leader. Left out where there are no leases. */
+  /**
+   * Whether a former leader that lost its connection may still hold its lease and act as the leader. Omitted if there
+   * are no leases.
+   */
   readonly mayHaveRival?: boolean
-  /** Its newest segment is diskless. */
+  /** Whether the newest segment is diskless. */
   readonly isStored?: boolean
-  /** Counts bytes that a client of that zone has produced, for the balancer. */
+  /** Counts the bytes produced by a client in `zone`, for the balancer. */
   noteZone?(zone: string, bytes: number): void
-  /** This node is a follower that may serve consumers. Left out where there are no followers. */
+  /** Whether this node is a follower that may serve consumers. Omitted if there are no followers. */
   readonly isReadReplica?: boolean
-  /** On a follower whose last stable offset is null: tries to find it out. */
+  /** Tries to determine the last stable offset on a follower that does not know it. */
   learnStableOffset?(): Promise<void>
   /** On the leader: the followers that may serve a consumer at this offset. */
   readReplicas?(from: Offset): readonly NodeId[]
   readonly logStartOffset: Offset
-  /** Everything below is acknowledged durable and may be read. */
+  /** All records below this offset are committed and may be read. */
   readonly highWatermark: Offset
   /**
-   * Below it every transaction has ended, and its marker is committed; at most the high watermark. What a reader with
-   * read_committed may see. Null where this node does not know what transactions are open: OFFSET_NOT_AVAILABLE.
+   * The limit for `read_committed` consumers, at most the high watermark. Every transaction below it has ended, and its
+   * marker is committed. Null if this node does not know which transactions are open; clients then get
+   * OFFSET_NOT_AVAILABLE.
    */
   readonly lastStableOffset: Offset | null
-  /** Where the next batch goes: behind all that was given offsets, durable or not. */
+  /** The offset of the next batch. It follows all appended batches, durable or not. */
   readonly logEndOffset: Offset
-  /** The length of its segments, with what is not flushed to their files yet. */
+  /** The total size of the segments, including batches that are not flushed to segment files yet. */
   readonly storedBytes: number
-  /** Null where sealed segments do not go to the object store. */
+  /** Null if the partition does not use tiered storage. */
   readonly tiers: Tiers | null
-  /** Since the node's start. Reads of our own, of the groups' offsets, are among what went out. */
+  /**
+   * Counted since the node started. `bytesOut` includes the broker's own reads, such as those of `__consumer_offsets`.
+   */
   readonly traffic: Traffic
-  /** The chain, the oldest first. */
+  /** The segment chain, oldest first. */
   segments(): readonly SegmentFacts[]
-  /** When a record was written, at least about: null where there is none, or nobody knows. */
+  /** The approximate timestamp of the record at an offset. Null if there is no such record or its time is unknown. */
   timeOf(offset: Offset): Promise<number | null>
   /**
-   * Where the newest leader epoch at or below `epoch` ends, and which that is. Of one that is older than all that is left:
-   * itself, and where the oldest begins. -1 and -1 for one that has not been yet.
+   * The newest leader epoch at or below `epoch`, and its end offset. For an epoch older than all retained ones, returns
+   * that epoch and the start of the oldest. For a future epoch, both are -1.
    */
   endOfEpoch(epoch: number): EpochEnd
-  /** The leader epoch of the record at an offset; -1 where there is none. At the log's end, the epoch of what comes next. */
+  /**
+   * The leader epoch of the record at an offset; -1 if there is none. At the log end offset, the epoch that the next
+   * record will get.
+   */
   epochOf(offset: Offset): LeaderEpoch | -1
   /** The idempotent producers whose sequences are known, in order of their latest batch. */
   producers(): readonly ActiveProducer[]
   /**
-   * Appends one batch whose header and CRC the handler has checked (`wire/validate-batch.ts`); sequence, epoch, space and
-   * the topic's state are checked here. Offsets are given out in the order of the calls. Resolves when the batch is as
-   * durable as `acks` and the topic ask for; the rope's bytes belong to the log from the call on.
+   * Appends one batch whose header and CRC the handler has checked (`wire/validate-batch.ts`). This method checks the
+   * sequence number, the epoch, free space and the topic's state. Offsets are assigned in call order. Resolves when the
+   * batch is as durable as `acks` and the topic require. The log owns the batch's bytes from the call on.
    *
-   * When this node ceases to lead, what is under way ends with NOT_LEADER_OR_FOLLOWER, written or not; nothing of it is written
-   * under a later leader epoch of this node.
+   * If this node loses the leadership, appends in flight fail with NOT_LEADER_OR_FOLLOWER, whether or not they were
+   * written. None of them is written under a later leader epoch of this node.
    */
   append(batch: Batch, acks: Acks): Promise<AppendOutcome>
   /**
@@ -369,41 +429,47 @@ export interface PartitionStore {
    * coordinators (TRANSACTION_COORDINATOR_FENCED). Resolves when committed.
    */
   appendMarker(marker: TransactionMarker): Promise<AppendOutcome>
-  /** What this partition knows of a producer's open transaction; null: none is open. */
+  /** The producer's open transaction in this partition, or null if it has none. */
   openTransaction(producerId: number): OpenTransaction | null
-  /** Of this node's own copy of the segment at `within`; null where it has none that is whole. */
+  /**
+   * The transactions in this node's replica of the segment that contains the offset `within`. Null if this node has no
+   * complete replica.
+   */
   transactionsIn(within: Offset): Promise<SegmentTransactions | null>
-  /** False where surely none was aborted that has a record at or right behind `from`: then `abortedIn` need not be asked. */
+  /**
+   * False if certainly no aborted transaction has records in the segment at `from`. The caller can then skip
+   * `abortedIn`.
+   */
   mayHaveAborted(from: Offset): boolean
   /** Aborted transactions with records in [from, to), in order of their first offset: the list that Fetch 4+ carries. */
   abortedIn(from: Offset, to: Offset): Promise<readonly AbortedTransaction[]>
   /** Reads whole batches from `from` on. At least one batch comes back, however large, when `minOne` is set and there is one. */
   read(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome
   /**
-   * The first record whose timestamp is at least `timestampMs`, below the high watermark. `within`: of this node's copy of the segment
-   * at that offset alone.
+   * The first record below the high watermark whose timestamp is at least `timestampMs`. With `within`, searches only
+   * this node's replica of the segment that contains that offset.
    */
   findByTime(timestampMs: number, within?: Offset): Promise<FoundRecord | null>
   /**
-   * An offset at or before the first record of that time or later, from the index alone; null if no record is that late. Unlike
-   * `findByTime` it believes the times in batch headers. Left out where there is no index.
+   * An offset at or before the first record with this or a later timestamp, found from the index alone. Null if no
+   * record is that late. Unlike `findByTime`, it trusts the timestamps in batch headers. Omitted if there is no index.
    */
   offsetNearTime?(timestampMs: number): Promise<Offset | null>
-  /** The record with the highest timestamp below the high watermark; the first of equals. */
+  /** The record with the highest timestamp below the high watermark; the first one if several tie. */
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null>
-  /** Moves the log start; resolves when the move is durable. */
+  /** Advances the log start offset, and resolves when that is durable. */
   deleteRecords(before: Offset): Promise<{ readonly error: KafkaErrorName; readonly logStartOffset: Offset }>
   /**
-   * Calls back whenever there may be more to read, the log start moved, the partition has another leader or leader epoch, or went
-   * away. Returns the unsubscriber.
+   * Calls `listener` when there may be more to read, the log start offset has moved, the leader or leader epoch has
+   * changed, or the partition was deleted. Returns a function that unsubscribes.
    */
   onChange(listener: () => void): () => void
 }
 
 export interface Tiers {
-  /** All from here on is on this node's disk. */
+  /** All records from this offset on are on this node's disk. */
   readonly localStart: Offset
-  /** Behind the last record that the store has; null while it has none. */
+  /** The offset after the last record in the object store; null while the store has none. */
   readonly storedEnd: Offset | null
 }
 
@@ -413,7 +479,7 @@ export interface Traffic {
   readonly bytesOut: number
 }
 
-/** A segment, for people. */
+/** A description of a segment, for display. */
 export interface SegmentFacts {
   readonly id: SegmentId
   readonly base: Offset
@@ -423,16 +489,16 @@ export interface SegmentFacts {
   readonly writer: NodeId
   readonly writeEpoch: number
   readonly bytes: number
-  /** -1 where it has no records. */
+  /** -1 if the segment has no records. */
   readonly maxTimestamp: number
   readonly createdAtMs: number
   readonly sealReason: SealReason
   readonly place: SegmentPlace
-  /** Nodes whose disks have it; of a sealed one, whole. */
+  /** The nodes with a replica on disk. For a sealed segment, only those with a complete one. */
   readonly copies: readonly NodeId[]
 }
 
-/** Where a segment's records lie: `both` are all of it on disks, and all of it in the object store. */
+/** Where a segment's records are. `both` means that the whole segment is on disks and also in the object store. */
 export type SegmentPlace = 'disk' | 'both' | 'store'
 
 export interface EpochEnd {
@@ -444,12 +510,12 @@ export interface ActiveProducer {
   readonly producerId: number
   readonly producerEpoch: number
   readonly lastSequence: number
-  /** Behind the batch that has it; null where there is none in this epoch. */
+  /** The offset after the batch with `lastSequence`; null if the producer has no batch in this epoch. */
   readonly end: Offset | null
   readonly lastTimestampMs: number
-  /** Of the coordinator that ended its latest transaction; -1 where none has. */
+  /** The epoch of the coordinator that ended the producer's latest transaction; -1 if none has. */
   readonly coordinatorEpoch: number
-  /** Where its open transaction begins; -1 where none is open. */
+  /** The first offset of the producer's open transaction; -1 if none is open. */
   readonly transactionStart: Offset | -1
 }
 
@@ -469,33 +535,45 @@ export interface TransactionMarker {
   readonly coordinatorEpoch: number
   readonly isCommit: boolean
   /**
-   * The transaction's `transaction.version`. With 2 its records have lower epochs than its marker, so that a marker that comes late
-   * cannot end the next one. 1 when left out.
+   * The transaction's `transaction.version`, 1 by default. With 2 its records have a lower epoch than its marker, so a
+   * delayed marker cannot end the next transaction.
    */
   readonly transactionVersion?: number
 }
 
-/** 0: nobody waits. 1: this node's disk. -1: the acknowledgement quorum. */
+/** As in Produce: 0 waits for nothing, 1 for this node's disk, and -1 for the acknowledgement quorum. */
 export type Acks = 0 | 1 | -1
 
 export interface Batch {
   readonly header: BatchHeader
   readonly bytes: Rope
-  /** Of a transaction with `transaction.version` 2. */
+  /**
+   * True for a batch of a transaction with `transaction.version` 2, in which each transaction has its own producer
+   * epoch.
+   */
   readonly isOfOwnEpoch?: boolean
-  /** Of a marker that this broker has made; else the batch tells. */
+  /**
+   * Set for a marker that this broker created. Otherwise the batch's role in a transaction is read from the batch
+   * itself.
+   */
   readonly transaction?: TransactionPart
-  /** When its producer is answered at the latest, by the monotonic clock: it does not wait for room for longer. */
+  /**
+   * The deadline for the response to the producer, by the monotonic clock. The batch waits no longer than this under
+   * backpressure.
+   */
   readonly untilMs?: number
-  /** Among the batches of its connection, whose order it keeps. */
+  /** The batch's position among the batches of its connection, whose order is preserved. */
   readonly place?: BatchOrder | null
 }
 
 /** Keeps the batches of one connection in order across retriable errors. */
 export interface BatchOrder {
-  /** The same for all batches of the connection. `mayWait`: for a commit that it shares with later batches. */
+  /**
+   * The same for all batches of the connection. `mayWait` means that a batch may be delayed to share a commit with
+   * later ones.
+   */
   readonly order: { readonly id: number; readonly mayWait?: boolean }
-  /** The error that the batch gets because an earlier one got it; null if it may be appended. */
+  /** The error that this batch inherits from an earlier refused batch; null if it may be appended. */
   readonly refusal: Refused | null
   /** Must be called at the moment of a refusal, before a later batch can be appended. */
   refused(refusal: Refused): void
@@ -512,9 +590,12 @@ export type AppendOutcome =
   | {
       readonly error: Exclude<KafkaErrorName, 'NONE'>
       readonly message: string
-      /** The records that the batch was refused for, by their index in it; left out where it is the batch as a whole. */
+      /**
+       * The records that caused the refusal, by their index in the batch. Omitted if the error concerns the whole
+       * batch.
+       */
       readonly recordErrors?: readonly RecordError[]
-      /** The batch is certainly not in the log, and the cause should pass: a broker may send it again. */
+      /** True if the batch is certainly not in the log and the cause is transient, so a broker may send it again. */
       readonly mayResend?: boolean
     }
 
@@ -525,17 +606,20 @@ export interface RecordError {
 
 export interface ReadRequest {
   readonly from: Offset
-  /** Nothing from here on, where it is read from this node's disk; elsewhere more may come. */
+  /**
+   * An exclusive upper bound for reads from this node's disk. A read from another node or the object store may return
+   * more.
+   */
   readonly to?: Offset
   readonly bytesMax: number
   readonly minOne: boolean
-  /** The records are handed on, and nobody looks at them: they may be `RecordsInFile`. */
+  /** True if the caller passes the records on without inspecting them, so they may be returned as `RecordsInFile`. */
   readonly isUnseen?: boolean
-  /** The broker only wants the batch's header, so the read is no traffic. */
+  /** True if the broker only needs the batch's header, so the read does not count as traffic. */
   readonly isLookup?: boolean
-  /** Another node wants what this one has itself. */
+  /** True if another node is reading this node's own replica, so the read is served only from local data. */
   readonly isOfCopy?: boolean
-  /** What all reads of one fetch have waited for the object store together; each adds to it. */
+  /** The total time that all reads of one fetch have waited for the object store. Each read adds its wait. */
   readonly patience?: { spentMs: number }
 }
 
@@ -549,13 +633,16 @@ export interface ReadOutcome {
   readonly records: Rope
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
-  /** There is more at `from`, and the object store has not given it yet: the next read may find it. */
+  /** True if records exist at `from` but the object store has not returned them in time. The next read may get them. */
   readonly isLate?: boolean
-  /** Of a compacted topic: whether compaction has replaced these records since. The partition may then not know which of them were aborted. */
+  /**
+   * For a compacted topic: whether compaction has replaced these records since the read. The partition may then no
+   * longer know which of them were aborted.
+   */
   readonly isReplaced?: () => boolean
   /**
-   * Called once when `records` are not looked at any more, so that their memory is used again. To forget it does no harm but
-   * to leave that memory to the garbage collector.
+   * Call once when `records` are no longer used, so that their memory can be reused. Skipping the call only leaves that
+   * memory to the garbage collector.
    */
   readonly release?: (() => void) | undefined
 }

@@ -1,11 +1,11 @@
-/** Changes of the metadata that wait for a majority, as long as there is none. */
+/** Retries metadata changes for as long as there is no quorum. */
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isUndecided } from './faults.ts'
 
 const askAgainMs = 100
 
-/** Proposes what may be done twice, until there is a majority that says what became of it. */
+/** Proposes an idempotent command repeatedly until a quorum reports its outcome. */
 export async function untilDecided(clock: Clock, propose: () => Promise<Outcome>): Promise<Outcome> {
   for (;;) {
     try {

@@ -1,7 +1,7 @@
 /**
- * Reads of segments that compaction made. Where no record is left of some offsets an empty batch covers them, so that a segment has no
- * gaps on disk and between nodes. Clients get what Kafka's would: the next batch that has records, from wherever they ask. (Some clients
- * stand still when all that they are given is empty.)
+ * Reads from compacted segments. Offset ranges without any remaining record are covered by empty batches, so that a
+ * segment has no gaps on disk or between nodes. Clients get the next batch that has records, as they would from Kafka,
+ * because some clients stall if a fetch returns only empty batches.
  */
 import type { Offset } from '../../base/ids.ts'
 import { concatRopes, peekRope, type Rope, sliceRope } from '../../base/rope.ts'
@@ -12,7 +12,10 @@ import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 
 type Read = (request: ReadRequest) => ReadOutcome | Promise<ReadOutcome>
 
-/** What `read` finds, without empty batches; another node that copies the segment needs them all. */
+/**
+ * Calls `read` and removes empty batches from the result, except for another node that copies the segment and needs
+ * them all.
+ */
 export function readWithRecords(record: Partition | null, request: ReadRequest, read: Read): ReturnType<Read> {
   const isCompacted = record !== null && segmentAt(record, request.from)?.sealReason === 'compaction'
   if (!isCompacted || request.isOfCopy === true) return read(request)
@@ -20,7 +23,7 @@ export function readWithRecords(record: Partition | null, request: ReadRequest, 
   return withoutEmpty(read(seen), from => read({ ...seen, from }))
 }
 
-/** The outcome with `isReplaced`. `before`: the record when the read began. */
+/** Adds `isReplaced` to a read's outcome. `before` is the partition's metadata record when the read began. */
 export function watchedForReplacement(
   outcome: ReturnType<Read>,
   from: Offset,
@@ -37,7 +40,7 @@ export function watchedForReplacement(
   return outcome instanceof Promise ? outcome.then(done => ({ ...done, isReplaced })) : { ...outcome, isReplaced }
 }
 
-/** `first` without its empty batches; where nothing else is left, what `readFrom` finds behind them. */
+/** Removes the empty batches from `first`. If nothing else is left, reads on after them with `readFrom`. */
 async function withoutEmpty(
   first: ReadOutcome | Promise<ReadOutcome>,
   readFrom: (offset: Offset) => ReadOutcome | Promise<ReadOutcome>,
@@ -51,7 +54,7 @@ async function withoutEmpty(
   }
 }
 
-/** The batches with records, and where all of them end. */
+/** Returns the batches that have records, and the end offset of the whole input. */
 function sift(all: Rope): { readonly records: Rope; readonly end: Offset } {
   const kept: Rope[] = []
   let end = 0 as Offset

@@ -1,13 +1,14 @@
 /**
- * The worker of log compaction. One partition at a time, the dirtiest of those that are this node's (`cluster/compacting-node.ts`) and due, is written anew
- * beside what there is (`log/compaction/`), and the metadata is told to put the new segments in the place of the old:
+ * The log compaction service. It compacts one partition at a time: the dirtiest that is due among those assigned to
+ * this node (`cluster/compacting-node.ts`). New segments are written beside the old ones (`log/compaction/`), and a
+ * metadata command then swaps them in:
  *
- *     takeSegmentId → files written and synced → replaceSealed → the old files go, after file.delete.delay.ms
+ *     takeSegmentId → files written and synced → replaceSealed → the old files are deleted, after file.delete.delay.ms
  *
  * Segments in the object store are read from there and replaced there instead (`round-store.ts`).
  *
- * Until the last command nothing has changed for anybody, so a crash, a full disk or a change of leader costs the work and nothing else.
- * Reads go over from the old to the new between two steps of this node.
+ * Nothing visible changes before the last command, so a crash, a full disk or a leader change only wastes the work.
+ * Reads switch from the old segments to the new ones atomically, between two steps of this node.
  */
 
 import { systemCode, TidelogError } from '../../base/errors.ts'
@@ -50,26 +51,26 @@ export interface CompactorParts {
   readonly store: LogStore
   readonly copies: StoredCopies
   readonly compute: Compute
-  /** Left out for the defaults. */
+  /** Undefined for the defaults. */
   readonly settings: CompactionSettings | undefined
   readonly node: () => Node
-  /** Null where there are no other nodes. */
+  /** Returns null if there are no other nodes. */
   readonly others: () => OtherCopies | null
   readonly topics: () => readonly Topic[]
-  /** Left out without an object store. */
+  /** Omitted without an object store. */
   readonly rewriting?: RewriteParts | undefined
-  /** Raises the cluster's feature level where the command needs that. */
+  /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
 }
 
-/** What has become of partitions since the start. */
+/** Compaction totals since the node started. */
 export interface CompactionCounts {
   readonly rounds: number
-  /** That were written anew. */
+  /** The number of segments rewritten. */
   readonly segments: number
-  /** That went. */
+  /** The number of records removed; `bytes` is their size. */
   readonly records: number
   readonly bytes: number
 }
@@ -81,37 +82,48 @@ interface Candidate {
   readonly plan: Plan
 }
 
-/** A partition that could not be compacted is left alone for so long: the disk was full; or what it holds is damaged. */
+/**
+ * The retry delay for a partition whose compaction failed, for example on a full disk. `damagedAgainMs` applies if its
+ * data is corrupt.
+ */
 const failedAgainMs = 60_000
 const damagedAgainMs = 3_600_000
-/** After the object store has failed a round, it is left alone for so many times log.cleaner.backoff.ms. */
+/**
+ * After the object store has failed a round, compaction avoids the store for this many times `log.cleaner.backoff.ms`.
+ */
 const storeRests = 4
-/** However soon a partition needs the next look; each look goes through all partitions. */
+/**
+ * The minimum interval between scans, even if a partition asks for an earlier one, because each scan visits all
+ * partitions.
+ */
 const lookMsMin = 1000
-/** Before the record is looked at again that others have changed. */
+/** The delay before a retry after the partition's metadata record has changed concurrently. */
 const staleMs = 50
-/** Room that is left to the journal and to others, besides the new segment. */
+/** The free disk space that must remain for the journal and other writers, in addition to the new segment. */
 const freeBytesMin = 64 << 20
 
 export class Compactor {
   counts: CompactionCounts = { rounds: 0, segments: 0, records: 0, bytes: 0 }
-  /** What other nodes have compacted. */
+  /** Receives the segments that other nodes have compacted. */
   readonly received: ReceivedCopies
   readonly #parts: CompactorParts
   readonly #settings: CompactionSettings
-  /** Until when a partition is left alone. */
+  /** For each postponed partition, the time until which it is skipped. */
   readonly #postponed = new Map<string, number>()
-  /** Why a round that is due cannot begin, as it was logged last. */
+  /** For each partition, the last logged reason why a due round cannot begin. */
   readonly #obstacles = new WeakMap<PartitionStore, string>()
-  /** As of the last look: how soon a partition needs the next. */
+  /** How soon some partition needs the next scan, as of the last one. */
   #againMs = 0
   #timer: Timer | null = null
-  /** The log.cleaner.backoff.ms with which it began to rest; null while it works. */
+  /** The `log.cleaner.backoff.ms` with which the current idle period began; null while compaction is working. */
   #restsForMs: number | null = null
   #working: Promise<void> | null = null
   #wake: (() => void) | null = null
   #isClosed = false
-  /** A round has waited for the object store in vain. Until then no other does, so that replicated topics get their turn. */
+  /**
+   * Set after a round has waited for the object store in vain. Until this time no round uses the store, so that
+   * replicated topics are not starved.
+   */
   #storeAgainMs = 0
 
   constructor(parts: CompactorParts) {
@@ -120,12 +132,12 @@ export class Compactor {
     this.received = new ReceivedCopies(parts, this.#settings.silentMsMax)
   }
 
-  /** The cluster knows this boot. */
+  /** Call once this incarnation is registered with the cluster. */
   start(): void {
     if (!this.#isClosed && this.#working === null) this.#look()
   }
 
-  /** Resolves when nothing of it touches the disk any more. */
+  /** Resolves when compaction no longer touches the disk. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
@@ -133,7 +145,7 @@ export class Compactor {
     await this.#working
   }
 
-  /** Ends a rest that began under a longer log.cleaner.backoff.ms than holds now. */
+  /** Ends the idle period early if `log.cleaner.backoff.ms` has been lowered since it began. */
   settingsChanged(): void {
     if (this.#isClosed || this.#restsForMs === null || this.#restsForMs <= this.#settings.idleMs) return
     this.#timer?.cancel()
@@ -156,7 +168,7 @@ export class Compactor {
       })
   }
 
-  /** Until nothing is due any more. */
+  /** Compacts partitions until none is due. */
   async #work(): Promise<void> {
     this.#againMs = Number.POSITIVE_INFINITY
     await this.#tidyUp()
@@ -169,11 +181,12 @@ export class Compactor {
 
   async #tidyUp(): Promise<void> {
     try {
-      // A member is registered by the leader's word, and may know the chain as its last snapshot has it: without what it compacted since.
+      // Discard an earlier incarnation's staged files only once the chain is current. A node can be registered while
+      // its metadata is still at its last snapshot, which lacks the segments that it compacted since.
       if (this.#parts.node().chain?.isCurrent === true) await this.#parts.copies.staged.discardFormer()
       await this.received.sweep()
     } catch (error) {
-      // What is left goes at the next look.
+      // The next scan removes the remaining files.
       if (!canWait(error)) throw error
     }
   }
@@ -201,10 +214,11 @@ export class Compactor {
     return dirtiest
   }
 
-  /** Null where no round is due, or where it cannot begin: each reason for that is logged once. */
+  /** Returns null if no round is due or a due round cannot begin. Each reason for the latter is logged once. */
   async #planOf(topic: Topic, partition: PartitionStore, id: PartitionId): Promise<Plan | null> {
     const { onEvent, rewriting, node } = this.#parts
-    // Where the brokers' defaults made it a compacted or a tiered topic, no command has raised the level, and its uploads wait for that.
+    // If broker defaults made the topic compacted or tiered, no command has raised the feature level yet, and the
+    // topic's uploads wait for that.
     if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
       await prepareStore(rewriting)
     const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id)
@@ -224,7 +238,10 @@ export class Compactor {
     return { clock, node: node(), copies, isStoreOpen }
   }
 
-  /** A replica's core forgets them at a restart; its log does not. */
+  /**
+   * The last batch of each producer. On a follower this comes from the log, because the replica's core forgets the
+   * producers at a restart.
+   */
   #producersOf(partition: PartitionStore, id: PartitionId): LastOfProducer[] {
     if (partition.isReady)
       return partition.producers().map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end }))
@@ -264,7 +281,8 @@ export class Compactor {
         records: records + done.records,
         bytes: bytes + done.bytes,
       }
-      // Nothing came of it: the record has changed under it, or the map is too small for one record.
+      // No segment was rewritten: the partition's metadata changed during the round, or the key map is too small for
+      // one record.
       if (done.segments === 0) this.#postpone(id, this.#settings.idleMs)
       else this.#parts.onEvent({ event: 'compaction', topic: topic.name, partition: partition.index, ...done })
     } catch (error) {
@@ -274,12 +292,12 @@ export class Compactor {
     }
   }
 
-  /** What is wrong with one partition keeps no other from its turn. */
+  /** Postpones a partition after an error, so that it does not block the compaction of others. */
   #leave({ topic, partition, id }: Omit<Candidate, 'plan'>, error: unknown): null {
     if (isFatal(error) || isClosed(error)) throw error
     if (this.#isClosed) return null
     if (error instanceof Unwanted) {
-      // A round may end so before it has waited for anything: at once again would never leave the event loop.
+      // A round can end this way without ever waiting, so an immediate retry would block the event loop.
       this.#postpone(id, staleMs)
       return null
     }
@@ -287,13 +305,15 @@ export class Compactor {
     const why = error instanceof Error ? error.message : String(error)
     const isDamaged = code === 'CORRUPT' || code === 'ENOENT'
     const isSoonOver = code === 'OVERLOADED' || isStoreError(error) || (isDamaged && this.#haveRepaired(id, why))
-    // Others are looked for before the next round begins.
+    // Postpone the partition, so that other partitions are considered before its next round.
     this.#postpone(id, isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs)
     this.#parts.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
     return null
   }
 
-  /** Reports the file that an error names; returns whether it can be repaired. */
+  /**
+   * Reports the segment file that an error message names as unreadable. Returns whether the replica can be repaired.
+   */
   #haveRepaired(id: PartitionId, message: string): boolean {
     const { copies, store } = this.#parts
     const copy = copies.logOf(id).copies.find(({ logPath }) => message.includes(logPath))
@@ -310,7 +330,8 @@ export class Compactor {
     if (this.#isClosed) throw new TidelogError('CLOSED', 'compaction stops with the node')
     const record = this.#parts.node().metadata.partition(id)
     const open = record?.chain.at(-1)
-    // A round outlives rolls, though a replica hears of the next segment a moment after the metadata.
+    // A round continues across rolls, even though a replica learns of the next segment slightly later than the metadata
+    // does.
     const goesOn = open !== undefined && writesToCache(open) && isReplica(open, this.#parts.node().peer)
     if (!partition.isReady && !goesOn) throw new Unwanted()
   }
@@ -334,14 +355,17 @@ export class Compactor {
     await this.#parts.copies.staged.discard(staged)
   }
 
-  /** Whoever does not know what became of the command looks at the record, which does. */
+  /**
+   * Distributes a new segment and swaps it in. If the command's outcome is unknown, the partition's metadata record
+   * shows whether it was applied.
+   */
   async #replace(id: PartitionId, made: Made, check: () => void): Promise<boolean> {
     this.#parts.copies.staged.add({ partition: id, id: made.id, base: made.base })
     const given = this.#givenCopies(id, made, check)
     try {
       await given?.copies.give(given.to).catch(async error => {
         given.copies.end()
-        // Nobody was told of it.
+        // No command has named the segment yet, so its files can be deleted.
         if (!isClosed(error)) await this.#discard(id, made)
         throw error
       })
@@ -352,8 +376,9 @@ export class Compactor {
   }
 
   /**
-   * A command is for one version of the record. As long as nobody knows what became of one, and the record is still at that version, it may
-   * yet come, and count on files that are here: before they go, another command makes the next version.
+   * Proposes the replacement until its outcome is known. A command applies to one version of the partition's metadata
+   * record. While a command's outcome is unknown and the record still has that version, the command may yet be applied
+   * and rely on the files here. So before the files are deleted, a no-op command raises the version.
    */
   async #propose(id: PartitionId, made: Made, given: GivenCopies | null): Promise<boolean> {
     const { node, propose } = this.#parts
@@ -390,8 +415,9 @@ export class Compactor {
   }
 
   /**
-   * Not where the topic has gone over to the object store meanwhile, or has left it: the new segment is in the wrong place. Nor while a new
-   * leader may be asking for the producers of the newest sealed segment, which it does by that segment's id.
+   * Whether the `old` segments may still be replaced. False if tiered storage was enabled or disabled for the topic
+   * meanwhile, because the new segment is then in the wrong place. Also false while a new leader may be requesting the
+   * producer state of the newest sealed segment, which it does by segment id.
    */
   #isWanted(
     { topicId, index }: PartitionId,
@@ -399,7 +425,7 @@ export class Compactor {
     old: readonly SegmentId[],
     target: 'disk' | 'store',
   ): boolean {
-    // What a lost seal file knew would be lost on all replicas.
+    // Not while an old replica is corrupt: the contents of a lost seal file would then be lost on all replicas.
     if (old.some(id => this.#parts.copies.checks?.isAvoided(id) === true)) return false
     const topic = this.#parts.topics().find(one => one.id === topicId)
     const partition = topic?.partitions[index]
@@ -409,20 +435,21 @@ export class Compactor {
       partition.lastStableOffset !== null
     if (old.at(-1) === chain.at(-2)?.id && !knowsProducers) return false
     if (topic?.settings.compacts !== true) return false
-    // What returns from the store gets the replicas of the open segment, and a stored one has only a cache copy.
+    // A segment that returns from the object store gets the replicas of the open segment, but a diskless open segment
+    // has only a cache copy.
     if (target === 'disk' && isStored(chain.at(-1) ?? {})) return false
     const isInPlace = (segment: Segment) =>
       ['stored', 'tiered'].includes(placeOf(segment, topic.settings)) === (target === 'store')
     return old.every(one => chain.some(other => other.id === one && other.state === 'sealed' && isInPlace(other)))
   }
 
-  /** Who has all of the new segment, this node first. */
+  /** The nodes that have the complete new segment, this node first. */
   async #holders(version: number, given: GivenCopies | null): Promise<Replica[]> {
     const { nodeId, diskId, incarnation } = this.#parts.node().peer
     return [{ nodeId, diskId, incarnation }, ...((await given?.vouched(version)) ?? [])]
   }
 
-  /** For who has what it is made of; null where nobody else has. */
+  /** Prepares sending the new segment to the other live nodes that have the old ones. Null if there are none. */
   #givenCopies(id: PartitionId, made: Made, check: () => void): { copies: GivenCopies; to: NodeId[] } | null {
     const { node, others, store } = this.#parts
     const ask = others()?.ask
@@ -433,7 +460,9 @@ export class Compactor {
     return { copies: new GivenCopies({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
   }
 
-  /** Rejects where the node stops meanwhile: then the files stay for the next start to judge. */
+  /**
+   * Rejects if the node stops meanwhile. The staged files then stay, and the next start decides whether to keep them.
+   */
   async #sleep(delayMs: number): Promise<void> {
     await new Promise<void>(resolve => {
       const timer = this.#parts.store.io.clock.setTimer(delayMs, resolve)
@@ -447,13 +476,19 @@ export class Compactor {
   }
 }
 
-/** The segment whose replicas and quorum the new one gets: the open one, for what returns from the object store. */
+/**
+ * The segment whose replicas and quorum the new one inherits: the newest old segment, or the open segment if the data
+ * returns from the object store.
+ */
 function modelOf(record: PartitionRecord | null, old: readonly SegmentId[]): Segment | undefined {
   const newest = record?.chain.find(({ id }) => id === old.at(-1))
   return newest !== undefined && isReleased(newest) ? record?.chain.at(-1) : newest
 }
 
-/** Older programs know `replaceSealed`, which is enough for segments that never left the disks. This node is the first of `replicas`. */
+/**
+ * Builds the command that swaps in the new segment. Uses `replaceSealed`, which earlier releases know, if all old
+ * segments still have local replicas. This node is the first of `replicas`.
+ */
 function replacement(
   about: Pick<CommandOf<'rewriteSealed'>, 'topicId' | 'partition' | 'version'>,
   { chain }: PartitionRecord,

@@ -1,6 +1,6 @@
 /**
- * Decides for one partition whether a round of compaction is due and can begin, and brings about what it needs: the open segment is rolled
- * when it reaches `max.compaction.lag.ms`, and segments that this node lacks are repaired to it.
+ * Decides for one partition whether a round of compaction is due and can begin, and arranges its preconditions. It
+ * rolls the open segment when that reaches `max.compaction.lag.ms`, and fetches the segments that this node lacks.
  */
 import type { Offset } from '../../base/ids.ts'
 import {
@@ -27,7 +27,7 @@ export interface PlannerParts {
   readonly clock: Clock
   readonly node: Node
   readonly copies: StoredCopies
-  /** This node may put objects into the store. */
+  /** Whether this node may write to the object store. */
   readonly isStoreOpen: boolean
 }
 
@@ -36,11 +36,11 @@ export interface Prospect {
   readonly plan: Plan | null
   /** Why a round that is due cannot begin, for the operator. */
   readonly obstacle: string | null
-  /** Within this time the result may change without a write. */
+  /** After this delay the result may have changed even without new records. */
   readonly againMs: number
 }
 
-/** Of one partition at a time. */
+/** The maximum number of missing segments of one partition that are fetched at a time. */
 const fetchesMax = 4
 const never = Number.POSITIVE_INFINITY
 
@@ -67,15 +67,16 @@ export async function prospectOf(
   const nothing = { plan: null, obstacle: null }
   if (record === null || lastStableOffset === null) return { ...nothing, againMs: maxLagMs }
   const rollMs = rollInTime(parts, id, record, maxLagMs)
-  // A leader without a replica only rolls.
+  // A leader without a replica only rolls the segment; another node compacts.
   if (!compactsHere(parts, partition, id)) return { ...nothing, againMs: rollMs }
-  // min.compaction.lag.ms protects records by their age.
+  // `min.compaction.lag.ms` protects records by their age, so it needs a clock that can be trusted.
   if (minLagMs > 0 && !mayDeleteByAge(clock)) return { ...nothing, againMs: rollMs }
-  // The operator has accepted that their records are gone, so no tombstone has anything to delete there.
+  // Skip lost segments. The operator has accepted that their records are gone, so no tombstone has anything to delete
+  // there.
   const segments = record.chain.filter(segment => segment.state === 'sealed' && !isGivenUp(segment) && !isHole(segment))
   const sealed: SealedSegment[] = []
   for (const segment of segments) sealed.push(await factsOf(parts, segment, placeOf(segment, settings)))
-  // What is to be in the object store is compacted when it is there.
+  // A segment that belongs in the object store is compacted only after its upload.
   const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isArchived(one) && parts.isStoreOpen))
   const usableEnd = Math.min(lastStableOffset, awaited?.base ?? never) as Offset
   const nowMs = clock.nowMs()
@@ -98,10 +99,13 @@ export function placeOf(segment: Segment, { flush, isTiered, isCopyingOff }: Top
   return isReleased(segment) ? 'returning' : 'disk'
 }
 
-/** A restore has found nothing of it. */
+/** Whether a restore found no data of this segment. */
 const isHole = (segment: Segment) => isReleased(segment) && archivedBytes(segment) === 0
 
-/** Returns in how long to check again. An empty segment may get its first record at any moment. */
+/**
+ * Rolls the open segment if it is older than `maxLagMs`, and returns the delay until the next check. An empty segment
+ * is checked again too, because it may get its first record at any moment.
+ */
 function rollInTime(
   { clock, node, copies }: PlannerParts,
   id: PartitionId,
@@ -123,10 +127,11 @@ async function factsOf({ copies }: PlannerParts, segment: Segment, place: Place)
   const end = segment.end as Offset
   const copy = copies.find(id)?.copy
   let cleanedTo: number = base
-  // One that is not here is not fetched only to find out. The seal file of a replica that was copied says -1.
+  // A compacted segment that is not on this disk counts as clean; it is not fetched just to check. A replica copied
+  // from another node has a `cleanedTo` of -1 in its seal file.
   if (segment.sealReason === 'compaction' && place === 'disk')
     cleanedTo = copy?.isFlushed ? ((await sealOf(copy))?.cleanedTo ?? base) : end
-  // One that was compacted on a disk and uploaded afterwards is cleaned once more.
+  // A segment that was compacted on disk and uploaded afterwards is compacted once more.
   if (place === 'stored' || place === 'tiered') cleanedTo = segment.cleanedTo ?? base
   return {
     id,
@@ -141,7 +146,10 @@ async function factsOf({ copies }: PlannerParts, segment: Segment, place: Place)
   }
 }
 
-/** The new segment goes to the nodes that have the old ones: without enough of them the work would be in vain. */
+/**
+ * Returns why the old segments have too few usable replicas, or null. The new segment goes to the nodes that have the
+ * old ones, so without enough of them the work would be wasted.
+ */
 function whyTooFew({ node, copies }: PlannerParts, segments: readonly Segment[]): string | null {
   for (const { id, complete, ackQuorum } of segments) {
     if (copies.checks?.isAvoided(id) === true) return `this node's replica of segment ${id} is being repaired`
@@ -151,7 +159,10 @@ function whyTooFew({ node, copies }: PlannerParts, segments: readonly Segment[])
   return null
 }
 
-/** A round needs the log from its start, or a tombstone could go before what it deletes. Null where nothing is lacking. */
+/**
+ * Starts fetching the segments that this node lacks and returns the obstacle, or null if none is missing. A round needs
+ * the log from its start, or a tombstone could be removed before the record that it deletes.
+ */
 function fetchLacking(
   { node, copies }: PlannerParts,
   partition: PartitionId,
@@ -161,7 +172,7 @@ function fetchLacking(
   const { nodeId } = node.peer
   const lacking = segments.filter(({ id }) => copies.find(id)?.copy.end == null)
   if (lacking.length === 0) return null
-  // The controller would remove the replicas again at once.
+  // This node is not an assigned replica, so the controller would immediately remove the fetched replicas.
   if (assignment.length > 0 && !assignment.includes(nodeId))
     return 'this node lacks segments of the partition, and leads it only in place of an assigned replica'
   if (node.roomOf(nodeId) !== 'lasting') return 'this node lacks segments of the partition, and has no space for them'

@@ -1,10 +1,12 @@
 /**
- * Segments that another node has compacted, as they come here. Nothing refers to them until the chain names them; then this node is
- * counted on, so it keeps what it vouched for as long as that may still happen: a command is made for one version of the partition's
- * record, and once there is a later one without the segment, it is refused for ever.
+ * Receives the segments that another node has compacted. Nothing refers to such a segment until the chain includes it.
+ * From then on the cluster relies on this node's replica, so the node keeps files that it has confirmed (`vouch`) as
+ * long as that can still happen. The command that adds the segment applies to one version of the partition's metadata
+ * record. Once a later version exists without the segment, the command can never be applied.
  *
- * The chain may also name the segment without this node's word, which then copies it like any other, under the same file names. From then
- * on those files are the replica's, and nothing here writes, renames or removes them.
+ * The chain may also include the segment without this node's confirmation. The node then replicates it like any other
+ * segment, under the same file names. From then on those files belong to the replica, and this class never writes,
+ * renames or removes them.
  */
 import { isPassing, systemCode, TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId } from '../../base/ids.ts'
@@ -34,17 +36,23 @@ export interface ReceivingParts {
 interface Receiving {
   readonly staged: Staged
   heardMs: number
-  /** Highest that was vouched for; -1 while the files are not whole. */
+  /**
+   * The highest version of the partition's record for which this node has confirmed the files; -1 while they are
+   * incomplete.
+   */
   version: number
-  /** Whether they are, while that is found out: nobody writes or removes them meanwhile. */
+  /** The completeness check in progress, if any. The files must not be written or removed meanwhile. */
   checking: Promise<boolean> | null
-  /** Pieces on their way to the disk: nobody renames or removes the files meanwhile. */
+  /** The number of piece writes in flight. The files must not be renamed or removed meanwhile. */
   writes: number
-  /** The files are being removed, or could not be: nobody writes them or vouches for them any more. */
+  /** True once removal of the files has begun, even if it failed. They are no longer written or confirmed. */
   isGivenUp: boolean
 }
 
-/** From other nodes, at a time; each compacts one partition. Beyond it the node that asks does without this one. */
+/**
+ * The maximum number of segments received at a time; each sending node compacts one partition. Beyond it the sender
+ * continues without this node.
+ */
 const receivingMax = 16
 const freeBytesMin = 64 << 20
 
@@ -96,7 +104,10 @@ export class ReceivedCopies {
     }
   }
 
-  /** As whom this node may be named as having a complete copy; null where it has none. */
+  /**
+   * Confirms that this node has a complete replica, by returning the disk id and incarnation to record for it. Null if
+   * it has none.
+   */
   async vouch(staged: Staged, said: Vouched): Promise<{ diskId: DiskId; incarnation: number } | null> {
     const { store, node } = this.#parts
     const known = this.#receiving.get(staged.id)
@@ -120,7 +131,10 @@ export class ReceivedCopies {
     return isStaged
   }
 
-  /** Gives the files their names and reads all of them. This node may have been restarted between the pieces, and has the later ones only. */
+  /**
+   * Renames the files to their final names and verifies their whole content. This node may have restarted during the
+   * transfer and have only the later pieces.
+   */
   async #isWhole(staged: Staged, { bytes, checksum }: Vouched): Promise<boolean> {
     const { store, copies, compute } = this.#parts
     const { disk } = store.io
@@ -142,7 +156,7 @@ export class ReceivedCopies {
     }
   }
 
-  /** Gives up what nobody will name any more. */
+  /** Deletes the received segments that the chain can no longer include. */
   async sweep(): Promise<void> {
     const { store, copies, node } = this.#parts
     const nowMs = store.io.clock.monotonicMs()
@@ -160,7 +174,7 @@ export class ReceivedCopies {
     const { store, copies } = this.#parts
     const { staged } = known
     if (!this.#hasReplica(staged)) return this.#beforeReplica(staged, this.#removeAll(known))
-    // Until then the replica may be writing its seal file, under the same temporary name.
+    // Until the replica is flushed, it may be writing its seal file under the same temporary name.
     if (copies.find(staged.id)?.copy.isFlushed === false) return
     const temporary = ['log', 'seal'].map(ending => `${pathOf(staged)}.${ending}.tmp`)
     await removeSegmentFiles({ disk: store.io.disk, descriptors: store.descriptors }, folderOf(staged), temporary, [])
@@ -169,7 +183,7 @@ export class ReceivedCopies {
 
   async #removeAll(known: Receiving): Promise<void> {
     const { staged } = known
-    // Where the files cannot go now, the next sweep finds it like one that never became whole.
+    // If the removal fails, the next sweep treats the segment like one that was never completed.
     known.version = -1
     known.isGivenUp = true
     if (this.#parts.copies.staged.has(staged.id)) await this.#parts.copies.staged.discard(staged)
@@ -177,7 +191,7 @@ export class ReceivedCopies {
     this.#receiving.delete(staged.id)
   }
 
-  /** Also one that was given up, as long as it has files. */
+  /** Also true for a dropped replica whose files still exist. */
   #hasReplica({ id }: Staged): boolean {
     return this.#parts.copies.find(id) !== undefined || this.#parts.copies.hasFiles(id)
   }
@@ -187,7 +201,10 @@ export class ReceivedCopies {
     return record === null || record.chain.some(({ id }) => id === staged.id) || this.#hasReplica(staged)
   }
 
-  /** A replica that begins during the work waits for its end. A deleted partition gets none. */
+  /**
+   * Makes a replica of this segment that is created during `work` wait until `work` ends. A deleted partition gets no
+   * new replicas.
+   */
   #beforeReplica<T>(staged: Staged, work: Promise<T>): Promise<T> {
     const { copies, node } = this.#parts
     if (node().metadata.partition(staged.partition) === null) return work

@@ -1,6 +1,6 @@
 /**
- * Brings a segment that this node has compacted to others, so that as many have it as must before the old ones may go. Who does not answer is
- * left out, and gets its copy later, as any that is missing.
+ * Sends a segment that this node has compacted to other nodes, so that it has enough replicas before the old segments
+ * are deleted. A node that does not respond is skipped, and gets its replica later through normal repair.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionId, Replica } from '../../chain/segment.ts'
@@ -14,19 +14,22 @@ import { pieceApi, vouchApi } from './staging-requests.ts'
 
 export interface GivingParts {
   readonly store: LogStore
-  /** So many others must have it. */
+  /** The number of other nodes that must have the segment. */
   readonly needed: number
   readonly ask: AskNode
-  /** Throws where the work is not wanted any more. */
+  /** Throws if the compaction round has been abandoned. */
   readonly check: () => void
 }
 
 const pieceMsMax = 10_000
-/** The other node reads all of it. */
+/**
+ * The slowest expected read speed, for the timeout of a confirmation: the receiver reads the whole segment to verify
+ * it.
+ */
 const bytesPerMsMin = 4096
 /**
- * Once enough have answered, the others have as long again, and so much more: a node that was just cut off is taken for alive for a while.
- * One that is left out gets its copy later.
+ * Once enough nodes have responded, the others get the elapsed time again, plus this much. The limit is needed because
+ * a node that was just partitioned still counts as alive for a while. A skipped node gets its replica later.
  */
 const lateMsMin = 1000
 
@@ -43,12 +46,15 @@ export class GivenCopies {
     this.#about = { topicId, index, segment: made.id, base: made.base }
   }
 
-  /** To all of them side by side. */
+  /** Sends the files to all of these nodes in parallel. */
   async give(to: readonly NodeId[]): Promise<void> {
     this.#holders = await this.#enough(to.map(async nodeId => ((await this.#giveOne(nodeId)) ? nodeId : null)))
   }
 
-  /** Who has all of it, and will keep it for a command that is made for this version of the record. */
+  /**
+   * Returns the replicas whose nodes confirm that they have the whole segment, and will keep it for a command made for
+   * this `version` of the partition's record.
+   */
   async vouched(version: number): Promise<Replica[]> {
     const { bytes, checksum } = this.#made
     const waitMs = pieceMsMax + bytes / bytesPerMsMin
@@ -62,12 +68,14 @@ export class GivenCopies {
     return replicas
   }
 
-  /** Whoever is still being given something is left out, and the files are not opened again: they may be removed. */
+  /** Abandons the transfers in progress. The files are not opened again afterwards, so they may be removed. */
   end(): void {
     this.#isOver = true
   }
 
-  /** What came of it where something did: of all, or of those that were there a while after enough were. */
+  /**
+   * Collects the successful results. Waits for all attempts, but only for a grace period once enough have succeeded.
+   */
   async #enough<T>(attempts: readonly Promise<T | null>[]): Promise<T[]> {
     const { needed, store } = this.#parts
     const found: T[] = []

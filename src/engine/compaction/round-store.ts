@@ -1,4 +1,7 @@
-/** The object store's part in a round of compaction: segments are read from it, and written to it, without touching a disk. */
+/**
+ * Gives a round of compaction access to the object store. Segments are read from the store and written to it without
+ * touching a disk.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
@@ -11,13 +14,16 @@ import { StoreReads } from '../rewriting/store-reads.ts'
 
 const storedMsMax = 10_000
 
-/** Raises the feature level from which on compacted segments are in the store. */
+/** Raises the feature level to the one that allows compacted segments in the object store. */
 export async function prepareStore({ node, life }: RewriteParts): Promise<void> {
   const refusal = await life.within(() => raiseLevel(node(), diskless))
   if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
 }
 
-/** Null where the round has nothing to do with the store. `isWanted`: whether these segments may still be replaced. */
+/**
+ * Returns null if the round has no segments in the object store. `isWanted` says whether the old segments may still be
+ * replaced.
+ */
 export async function roundStoreOf(
   parts: RewriteParts | null,
   partition: PartitionId,
@@ -28,7 +34,8 @@ export async function roundStoreOf(
   if (parts === null) throw new TidelogError('REFUSED', 'it has segments in an object store, and this node has none')
   const { node, life, settings } = parts
   await prepareStore(parts)
-  // As for local retention: replicas go only when a restore would know where else the records are.
+  // As with local retention, replicas are deleted only when the store has the metadata that a restore needs to find the
+  // uploaded records.
   if (segments.some(({ place }) => place === 'tiered'))
     await life.within(() => node().stored.wait(node().metadata.applied, storedMsMax))
   const reads = new StoreReads(parts, rewriteStore(parts), partition)
@@ -43,7 +50,7 @@ export async function roundStoreOf(
       const rewrite = new Rewrite(parts, { partition, segments: group, objectBytes: settings.objectBytes, reads })
       const old = group.map(({ id }) => id)
       return {
-        // The round uses that memory again.
+        // Copy the batches, because the round reuses their memory.
         add: batches => rewrite.add(Buffer.from(batches)),
         replace: cleanedTo => rewrite.replace(cleanedTo, record => isWanted(record, old)),
         end: () => rewrite.end(),

@@ -1,6 +1,6 @@
 /**
- * How a segment that compaction made comes to other nodes before the chain has it: its files in pieces, then the question whether the
- * node vouches for the whole. Only nodes send these.
+ * The requests that transfer a compacted segment to other nodes before the chain includes it. The sender sends the
+ * files in pieces, then asks the receiver to confirm that it has the whole segment. Only nodes send these requests.
  */
 import { diskId } from '../../cluster/record-tables.ts'
 import { bool, bytes, int16, int32, int64, message, uint32, uuid } from '../../wire/messages/schema.ts'
@@ -23,7 +23,10 @@ export const vouchApi = peerApi(
   message({
     name: 'VouchForCopyRequest',
     ...peerTable('vouchForCopy'),
-    /** `version`: of the partition's record, for which the command will be made that names the copy. */
+    /**
+     * `version` is the version of the partition's metadata record for which the command that adds this replica will be
+     * made.
+     */
     body: { ...about, version: int64, bytes: int64, checksum: uint32 },
   }),
   message({

@@ -1,14 +1,19 @@
-/** What becomes of this node's cache copies of stored segments: sealed ones are uploaded, and uploaded ones go when they are old or in the way. */
+/**
+ * Manages this node's cache copies of diskless segments. Sealed ones are uploaded, and uploaded ones are evicted when
+ * they are old or space is needed.
+ */
 import { isArchived, isInJournal } from '../../chain/segment.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
 import { decided } from '../tiering/parts.ts'
 import type { Upload } from '../tiering/upload-queue.ts'
 import type { DisklessParts } from './parts.ts'
 
-/** Thin partitions never fill the cache, and each copy has two files. */
+/**
+ * The age at which a cache copy is evicted. Low-traffic partitions never fill the cache, and each copy costs two files.
+ */
 const keptMs = 3_600_000
 const releasesMax = 64
-/** Of the largest open segments, at each look while the disk is short of space. */
+/** How many of the largest open segments are rolled at each check while the disk is short of space. */
 const rollsMax = 8
 
 export function dueUploads({ node, copies }: DisklessParts, segments: readonly JournalSegment[]): Upload[] {
@@ -23,7 +28,10 @@ export function dueUploads({ node, copies }: DisklessParts, segments: readonly J
 export const cachedBytes = ({ copies }: DisklessParts, { segment }: JournalSegment): number =>
   copies.find(segment.id)?.copy.bytes ?? 0
 
-/** `segments`: those of this node's journal, the oldest first. Resolves to whether more are due. */
+/**
+ * Evicts the cache copies that are due. `segments` are those of this node's journal, oldest first. Resolves to whether
+ * more are due.
+ */
 export async function evict(parts: DisklessParts, segments: readonly JournalSegment[]): Promise<boolean> {
   const { node, nodeId, settings, clock, copies } = parts
   const isShort = node().roomOf(nodeId) !== 'lasting'
@@ -38,7 +46,7 @@ export async function evict(parts: DisklessParts, segments: readonly JournalSegm
     due.push(one)
   }
   if (isShort) rollLargest(parts, segments)
-  // A command names the partition's version, so one goes for each partition at a time.
+  // A command applies to one version of the partition's record, so only one is sent for each partition at a time.
   const first = [...Map.groupBy(due, ({ partition }) => node().metadata.partition(partition))].slice(0, releasesMax)
   const releases = first.map(([record, [one]]) => {
     if (record === null || one === undefined) return null
@@ -55,5 +63,5 @@ function rollLargest(parts: DisklessParts, segments: readonly JournalSegment[]):
   for (const { partition } of open.slice(0, rollsMax)) parts.node().partitions.roll(partition, 'size')
 }
 
-/** A smaller one frees too little to be worth an object and a record in the metadata. */
+/** Rolling a smaller segment frees too little space to justify an object and a metadata record. */
 const rolledBytesMin = 1 << 20

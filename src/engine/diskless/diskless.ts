@@ -1,6 +1,7 @@
 /**
- * What this node does for topics with `tidelog.flush=store` (docs/internals/diskless.md): it writes its journal, uploads and evicts its cache
- * copies, and takes over closed journals. Each has a file beside this one. Without a journal in the cluster nothing here runs.
+ * This node's work for topics with `tidelog.flush=store` (docs/internals/diskless.md): it writes its journal, uploads
+ * and evicts its cache copies, and takes over closed journals. Each job has its own file in this folder. None of it
+ * runs while the cluster has no journal.
  */
 
 import type { SegmentId } from '../../base/ids.ts'
@@ -24,9 +25,9 @@ import { StoreReach } from './store-reach.ts'
 import { Takeovers } from './takeovers.ts'
 
 export interface DisklessFigures {
-  /** Appended, and not acknowledged yet. */
+  /** Bytes that are appended but not acknowledged yet. */
   readonly waitingBytes: number
-  /** In the journal's numbered objects. */
+  /** Bytes in the journal's numbered objects. */
   readonly journalBytes: number
   readonly cacheBytes: number
   readonly closedJournals: number
@@ -34,9 +35,12 @@ export interface DisklessFigures {
 }
 
 const lookMsMax = 1000
-/** Producers have waited so long: health says so. */
+/** The health report shows a problem once producers have waited this long. */
 const warnMs = 10_000
-/** A disk that stays full cannot finish the cache copies that are to be uploaded. A takeover needs none. */
+/**
+ * The journal is closed after the disk has been full for this long. A full disk cannot finish the cache copies for
+ * upload, whereas a takeover needs none.
+ */
 const fullMsMax = 30_000
 const drainMsMax = 2000
 const leaveMsMax = 5000
@@ -53,7 +57,9 @@ export class Diskless implements CacheWatcher {
   #writer: JournalWriter | null = null
   #timer: Timer | null = null
   #isStarted = false
-  /** The metadata has this node's registration, and so every journal that was closed before. */
+  /**
+   * Whether the local metadata includes this node's registration, and so also every journal that was closed before it.
+   */
   #isCaughtUp = false
   #isLeaving = false
   #hadRoomMs = 0
@@ -72,13 +78,13 @@ export class Diskless implements CacheWatcher {
     this.#uploader = new Uploader({ ...parts, storeFor: () => parts.storeFor('journal') }, { ...hooks, cached })
   }
 
-  /** The node is registered. */
+  /** Call once the node is registered. */
   start(): void {
     this.#isStarted = true
     this.changed()
   }
 
-  /** The metadata has changed. */
+  /** Call after the metadata has changed. */
   changed(): void {
     if (!this.#isStarted) return
     const { metadata, peer } = this.#parts.node()
@@ -100,7 +106,10 @@ export class Diskless implements CacheWatcher {
     if (!node().isAlone) this.#run('the watch of the store', () => this.#reach.watch(() => this.#usesJournals))
   }
 
-  /** Whether this node could take over a journal now, which lies on that volume unless that is empty. */
+  /**
+   * Whether this node could take over a journal now. `volume` is the id of the journal's volume, or empty for the
+   * object store.
+   */
   async reachesStore(volume: string): Promise<boolean> {
     return (volume === '' || this.#volume?.storeOf(volume) != null) && this.#reach.probe()
   }
@@ -110,7 +119,7 @@ export class Diskless implements CacheWatcher {
     return isStateless || journals.records.size > 0
   }
 
-  /** A cluster with plain tiered storage needs no fencing. */
+  /** Why the store cannot fence writers. Null for a cluster with plain tiered storage, which needs no fencing. */
   get #unfitness(): string | null {
     return this.#usesJournals ? this.#parts.storeCheck.problem : null
   }
@@ -119,7 +128,7 @@ export class Diskless implements CacheWatcher {
     return (this.#writer?.waitingBytes ?? 0) > 0
   }
 
-  /** Before a graceful stop: batches with acks=0 get into the store too. */
+  /** Before a graceful shutdown, waits briefly so that batches with acks=0 reach the object store too. */
   async drain(): Promise<void> {
     const { clock, life } = this.#parts
     const untilMs = clock.monotonicMs() + drainMsMax
@@ -140,7 +149,7 @@ export class Diskless implements CacheWatcher {
     while (this.#writer?.mayBeOnVolume === true && !life.isOver && clock.monotonicMs() < untilMs) await life.sleep(20)
   }
 
-  /** After the end of `life`. */
+  /** Call after `life` has ended. */
   async close(): Promise<void> {
     this.#isStarted = false
     this.#timer?.cancel()
@@ -148,7 +157,10 @@ export class Diskless implements CacheWatcher {
     await Promise.all(this.#work.values())
   }
 
-  /** Why no topic can be a stored one; null where one can. With a journal in the cluster, each writer tries its own store. */
+  /**
+   * Why no topic can be diskless; null if topics can. Once the cluster has a journal, each writer tests its own store
+   * instead.
+   */
   async whyUnfit(): Promise<string | null> {
     const { node, storeCheck } = this.#parts
     if (node().metadata.journals.records.size > 0 && storeCheck.problem === null) return null
@@ -179,7 +191,7 @@ export class Diskless implements CacheWatcher {
     return this.#writer?.id === journal ? this.#writer.admits(bytes) : 'take'
   }
 
-  /** Calls back when `admits` may say something else. */
+  /** Calls `waiter` when the result of `admits` may have changed. */
   onRoom(waiter: () => void): () => void {
     this.#waiters.add(waiter)
     return () => this.#waiters.delete(waiter)
@@ -200,7 +212,10 @@ export class Diskless implements CacheWatcher {
     return this.#writer
   }
 
-  /** The volume of a node that is about to go may go with it. */
+  /**
+   * Where the journal should be. A node that is stopping or draining uses the object store, because its volume may
+   * disappear with it.
+   */
   #wantedPlace(): JournalPlace {
     const { node, nodeId, urgentStore } = this.#parts
     const isStaying = !this.#isLeaving && node().metadata.nodes.get(nodeId)?.state === 'active'
@@ -219,12 +234,12 @@ export class Diskless implements CacheWatcher {
     }
   }
 
-  /** Producers have waited for so long that health says so, or they would. */
+  /** Whether producers have waited at least `warnMs` for the store, or would have to because the store cannot fence. */
   get isStalled(): boolean {
     return (this.#writer?.stillMs ?? 0) >= warnMs || this.#unfitness !== null
   }
 
-  /** Why stored topics take no records here; null while they do. */
+  /** A problem with diskless topics on this node, for the operator; null if there is none. */
   get warning(): string | null {
     return (
       this.#unfitness ??
@@ -283,7 +298,7 @@ export class Diskless implements CacheWatcher {
     })
   }
 
-  /** One run of a task at a time. */
+  /** Starts a task unless one with this name is still running. */
   #run(name: string, task: () => Promise<void>): void {
     if (this.#work.has(name)) return
     const { fail, report } = this.#parts

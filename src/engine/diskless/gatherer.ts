@@ -1,9 +1,10 @@
 /**
- * Keeps what a takeover has to read of this node's journal short:
+ * Limits how much of this node's journal a takeover has to read:
  *
- *     committed stretches, out of the cache copies ──► put as a shared object ──► trimJournal ──► stored ──► delete what was trimmed
+ *     committed ranges, read from the cache copies ──► put as a shared object ──► trimJournal ──► stored ──► delete what was trimmed
  *
- * A shared object is let go when each of its segments is uploaded whole. Segments that keep the oldest one too long are rolled for that.
+ * A shared object is deleted when all of its segments are fully uploaded. Segments that hold the oldest shared object
+ * for too long are rolled, so that they get uploaded.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -26,13 +27,13 @@ import { type DisklessParts, whenStored } from './parts.ts'
 export interface GathererHooks {
   readonly isStopped: () => boolean
   readonly onTrimmed: () => void
-  /** The journal cannot go on. */
+  /** Called on an error after which the journal cannot continue. */
   readonly onError: (error: unknown) => void
 }
 
 /** Where a journal's numbered objects are. */
 export interface JournalPlace {
-  /** As the journal's record has it: of a volume, or empty for the object store. */
+  /** The volume's id as in the journal's metadata record, or empty for the object store. */
   readonly id: string
   readonly store: ObjectStore
 }
@@ -42,15 +43,21 @@ interface Shared {
   readonly segments: readonly SegmentId[]
 }
 
-/** The rest of `sharedObjectsMax` fills while the rolled segments are uploaded. */
+/**
+ * Rolls start at this many shared objects. The remainder up to `sharedObjectsMax` is headroom while the rolled segments
+ * are uploaded.
+ */
 const rollFromCount = 48
 const rollsMax = 256
 const pieceBytes = 2 << 20
-/** Then the event loop gets a turn. */
+/** Gathering yields to the event loop after this many batch ranges. */
 const stretchesPerTurn = 200
 const retryMs = 1000
 const keysMax = 1000
-/** A volume takes hundreds of small objects a second. A takeover reads each of them, and each takes a block of the file system. */
+/**
+ * Gathering also starts at this many numbered objects. A volume receives hundreds of small objects a second; a takeover
+ * reads each of them, and each occupies a file system block.
+ */
 const gatherFromCount = 4096
 const untrimmedCountMax = 65_536
 const moveLookMs = 50
@@ -60,16 +67,16 @@ export class Gatherer {
   readonly #journal: number
   readonly #hooks: GathererHooks
   readonly #ledger = new JournalLedger()
-  /** As the journal's record has them. */
+  /** The shared objects that the journal's metadata record lists. */
   #shared: readonly Shared[] = []
   #from = 0
   #place: JournalPlace
-  /** Where the journal is to go on once all of it is gathered. */
+  /** Where the journal moves once all of it is gathered; null if no move is pending. */
   #nextPlace: JournalPlace | null = null
   #acknowledgedBelow = 0
   #newestHasRecords = false
   #gatheredBelow = 0
-  /** Since when an acknowledged object waits to be gathered. */
+  /** Since when an acknowledged object has been waiting to be gathered. */
   #sinceMs: number | null = null
   #isWorking = false
 
@@ -84,13 +91,16 @@ export class Gatherer {
     return this.#ledger.untrimmedBytes
   }
 
-  /** The journal is as long as it may be: producers wait. */
+  /** Whether the untrimmed journal has reached its limit, so that producers must wait. */
   get isBehind(): boolean {
     if (this.#acknowledgedBelow - this.#from >= untrimmedCountMax) return true
     return this.#ledger.untrimmedBytes >= 2 * this.#parts.settings.sharedBytes
   }
 
-  /** All is trimmed, and the object that stays has records. Only a later object lets it go. */
+  /**
+   * Whether everything is trimmed but the newest object, which is always kept, still holds records. It can be deleted
+   * only after a later object is written.
+   */
   get keepsRecords(): boolean {
     return this.#newestHasRecords && this.#from === this.#acknowledgedBelow
   }
@@ -110,7 +120,10 @@ export class Gatherer {
     if (this.#isDue || this.#needed().length < this.#shared.length) this.#work()
   }
 
-  /** Resolves when the journal's record names that place, and needs no numbered object from before. None is acknowledged meanwhile. */
+  /**
+   * Resolves when the journal's metadata record names `place` and needs no earlier numbered object. No object may be
+   * acknowledged meanwhile.
+   */
   async moveTo(place: JournalPlace): Promise<void> {
     this.#nextPlace = place
     while (this.#nextPlace !== null) {
@@ -137,7 +150,7 @@ export class Gatherer {
     return { end: (chain && commitAsWriter(chain, id)) ?? segment.base, isFinal: false }
   }
 
-  /** Null where it is uploaded, or deleted. */
+  /** The segment if it still needs the journal. Null if it is uploaded or deleted. */
   #pending(id: SegmentId): JournalSegment | null {
     const { metadata } = this.#parts.node()
     const found = metadata.journals.segment(this.#journal, id)
@@ -186,7 +199,7 @@ export class Gatherer {
     const dropped = this.#shared.filter(one => !shared.includes(one))
     if (from === this.#from && place === before && added.length + dropped.length === 0) return
     await this.#trim(from, shared, place.id)
-    // The newest of the trimmed objects stays. It shows a node with outdated metadata that those before it were there.
+    // Keep the newest trimmed object. It proves to a node with outdated metadata that the objects before it existed.
     const numbers = Array.from({ length: from - this.#from }, (_, i) => this.#from + i - 1).filter(one => one >= 0)
     this.#shared = shared
     this.#from = from
@@ -216,7 +229,10 @@ export class Gatherer {
     return [{ ref: object.ref, segments: object.stretches.map(({ segment }) => segment) }]
   }
 
-  /** Less than the stretch where the cache copy is gone or corrupt. That is an error only if the segment still needs the journal. */
+  /**
+   * Reads a batch range from the cache copy. Returns fewer batches if the copy is gone or corrupt, which is an error
+   * only if the segment still needs the journal.
+   */
   async #read({ segment, base, end }: Gathered): Promise<Buffer[]> {
     const batches: Buffer[] = []
     for (let from = base; from < end; ) {
@@ -233,7 +249,10 @@ export class Gatherer {
     return batches
   }
 
-  /** The record's version tells whether a request without a response was applied, and keeps a late one from being applied. */
+  /**
+   * Proposes `trimJournal` until it is applied. The version of the journal's record shows whether an attempt without a
+   * response was applied, and prevents a delayed duplicate from being applied.
+   */
   async #trim(from: number, shared: readonly Shared[], store: string): Promise<void> {
     const record = () => this.#parts.node().metadata.journals.records.get(this.#journal)
     const version = record()?.version ?? 0
@@ -252,7 +271,7 @@ export class Gatherer {
     }
   }
 
-  /** What is not deleted here goes with the journal's folders. */
+  /** Deletes trimmed objects. Any that cannot be deleted here are removed later with the journal's folders. */
   async #delete(store: ObjectStore, numbers: readonly number[], shared: readonly Shared[]): Promise<void> {
     const { clusterId, storeFor } = this.#parts
     await whenStored(this.#parts)

@@ -1,6 +1,7 @@
 /**
- * The volume of `--journal-store`, as this node sees it: whether its journal should be there now, and the deletion of journals that were taken
- * in. Whenever the volume cannot be used, the journal is in the object store, which is slower and as safe.
+ * Manages this node's `--journal-store` volume. It decides whether the node's journal should be on the volume now, and
+ * deletes journals whose takeover is complete. While the volume is unusable, the journal is in the object store, which
+ * is slower but equally safe.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { ropeOf } from '../../base/rope.ts'
@@ -11,9 +12,9 @@ import { type DisklessParts, whenStored } from './parts.ts'
 
 /** A put that takes longer counts as failed. */
 const silentMs = 3000
-/** After a failure. Each return to the volume costs producers a pause. */
+/** How long the volume is avoided after a failure, because each move back to it pauses producers. */
 const restMs = 30_000
-/** A volume that is nearly full is not to pass for a sound one. */
+/** The size of the test write. It is large so that a nearly full volume fails the test. */
 const trialBytes = 1 << 20
 
 export class JournalVolume {
@@ -25,7 +26,7 @@ export class JournalVolume {
   #mounted: MountedVolume | null = null
   #hasSeenId = false
   #trialMs = 0
-  /** The journals that were not taken in when the latest sweep began; null before the first. */
+  /** The journals that a takeover still needed when the latest sweep began; null before the first sweep. */
   #spared: readonly number[] | null = null
 
   constructor(parts: DisklessParts, volume: Volume, onChange: () => void) {
@@ -34,17 +35,17 @@ export class JournalVolume {
     this.#onChange = onChange
   }
 
-  /** Null unless it takes puts. */
+  /** The mounted volume, or null unless it accepts writes. */
   get usable(): MountedVolume | null {
     return this.problem === null ? this.#mounted : null
   }
 
-  /** Null unless that volume is here. */
+  /** Null unless the volume with this id is mounted on this node. */
   storeOf(id: string): ObjectStore | null {
     return this.#mounted?.id === id ? this.#mounted.store : null
   }
 
-  /** The metadata has this node's registration. */
+  /** Checks the volume. Call only once the local metadata includes this node's registration. */
   async look(): Promise<void> {
     try {
       await this.#open()
@@ -55,7 +56,10 @@ export class JournalVolume {
     }
   }
 
-  /** A folder without an id is a new volume only if no volume is missed: else it may be a mount point with nothing mounted. */
+  /**
+   * A folder without a volume id is treated as a new volume only if no known volume is missing. Otherwise it may be a
+   * mount point with nothing mounted.
+   */
   async #open(): Promise<void> {
     const { node, life, random, report } = this.#parts
     const isMissed = [...node().metadata.journals.records.values()].some(one => one.state === 'closed' && one.store)
@@ -115,7 +119,10 @@ export class JournalVolume {
     }
   }
 
-  /** Deletes all but the seals of journals that no takeover needs. The controller cannot do that: it may not see this volume. */
+  /**
+   * Deletes the objects, except seals, of journals that no takeover needs. The controller cannot do this, because it
+   * may not see this volume.
+   */
   async sweep(): Promise<void> {
     const { node, clusterId } = this.#parts
     const store = this.#mounted?.store
@@ -130,7 +137,7 @@ export class JournalVolume {
         const garbage = entries.filter(entry => {
           const key = parseJournalKey(entry.key)
           const id = key?.clusterId === clusterId ? key.journal : undefined
-          // A journal with a later id has begun in a part of the metadata that this node does not have yet.
+          // Keep journals with a later id: they began in metadata that this node does not have yet.
           return id !== undefined && id < nextSegmentId && this.#isOver(id) && !isSeal(entry)
         })
         if (garbage.length === 0) continue
@@ -139,7 +146,7 @@ export class JournalVolume {
       }
       this.#spared = spared
     } catch (error) {
-      // The next look tries again.
+      // The next check retries.
       if (!isStoreError(error)) throw error
     }
   }

@@ -1,12 +1,13 @@
 /**
- * Writes this node's open journal: takes the batches of its stored segments, puts them as numbered objects, and tells the chain what the store
- * has. `objects/journal/queue.ts` decides what goes when; `gatherer.ts` keeps the journal short.
+ * Writes this node's open journal. It puts the batches of the node's diskless segments into numbered objects, and
+ * reports to the chain how far the store has them. `objects/journal/queue.ts` decides which batches are sent when;
+ * `gatherer.ts` keeps the journal short.
  *
  * A journal begins in the object store, and can move between that and a volume:
  *
- *     stop acknowledging ──► gather all, and name the new place in the trim ──► stored ──► put there what is not acknowledged
+ *     stop acknowledging ──► gather all, and name the new place in the trim ──► stored ──► put unacknowledged objects there
  *
- * Whatever goes wrong for good, the journal is closed. The takeover then sorts it out from the store alone.
+ * On any permanent failure the journal is closed. The takeover then recovers it from the store alone.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -28,24 +29,30 @@ import { decided } from '../tiering/parts.ts'
 import { Gatherer, type JournalPlace } from './gatherer.ts'
 import { type DisklessParts, whenStored } from './parts.ts'
 
-/** `refuse`: the store has stood still, and requests that wait for it must not use up the memory of those that do not. */
+/**
+ * `refuse` means that the store has stalled. Requests that wait for it must not use up the memory that other topics
+ * need.
+ */
 export type Admittance = 'take' | 'wait' | 'refuse'
 
 interface OpenSegment {
-  /** Behind its newest batch. */
+  /** The producer state after the segment's newest batch. */
   readonly producers: ProducerTable
-  /** How far the journal has it. */
+  /** The offset up to which the journal has the segment. */
   end: Offset
-  /** Until the metadata entry that opened it is stored: the bytes in the journal that wait for that. Null afterwards. */
+  /**
+   * The bytes that are in the journal but cannot be acknowledged until the metadata entry that opened the segment is in
+   * the object store. Null once it is.
+   */
   heldBytes: number | null
   cancelWait: () => void
 }
 
-/** Appended and not acknowledged. */
+/** The limit on bytes that are appended but not acknowledged. */
 const windowBytesMax = 64 << 20
 const stalledMs = 3000
 const retryMsMax = 1000
-/** Between two puts to a volume, which cost nothing. */
+/** The interval between two puts to a volume. It is short because those requests are free. */
 const volumeAckMs = 2
 
 export class JournalWriter {
@@ -57,15 +64,18 @@ export class JournalWriter {
   readonly #onRoom: () => void
   readonly #queue: JournalQueue
   readonly #segments = new Map<SegmentId, OpenSegment>()
-  /** Null during a move. A put counts only while this is the very object that it began with. */
+  /**
+   * Null during a move. A finished put is acknowledged only if this is still the same `JournalPlace` instance that it
+   * started with.
+   */
   #place: JournalPlace | null
   #heldBytes = 0
   #timer: { readonly timer: Timer; readonly dueMs: number } | null = null
-  /** When batches were last acknowledged, or began to wait. */
+  /** When batches were last acknowledged, or when they began to wait. */
   #progressMs = 0
   #isStopped = false
 
-  /** `wanted`: where the journal should be now. */
+  /** `wanted` returns where the journal should be now. */
   constructor(parts: DisklessParts, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
     this.id = journal.id
     this.#parts = parts
@@ -82,7 +92,7 @@ export class JournalWriter {
     this.followPlace()
   }
 
-  /** A takeover may need a volume. */
+  /** Whether a takeover of this journal might need a volume. */
   get mayBeOnVolume(): boolean {
     return !this.#isStopped && this.#place?.id !== ''
   }
@@ -95,7 +105,10 @@ export class JournalWriter {
     this.#moveTo({ ...wanted }).catch(error => this.#failed(error))
   }
 
-  /** A restore from before the move would look for the journal in its former place. */
+  /**
+   * Writes to the new place only after the move is in the stored metadata, because a restore from older metadata would
+   * search for the journal in its former place.
+   */
   async #moveTo(place: JournalPlace): Promise<void> {
     await this.gatherer.moveTo(place)
     await whenStored(this.#parts)
@@ -108,7 +121,7 @@ export class JournalWriter {
     this.followPlace()
   }
 
-  /** Appended and not acknowledged. */
+  /** Bytes that are appended but not acknowledged. */
   get waitingBytes(): number {
     return this.#queue.bytes + this.#heldBytes
   }
@@ -126,7 +139,7 @@ export class JournalWriter {
     return this.stillMs >= stalledMs ? 'refuse' : 'wait'
   }
 
-  /** `openedAt`: the metadata had the segment when it had applied so many commands. */
+  /** `openedAt` is the metadata's applied index at which the segment was known to be open. */
   append(id: SegmentId, batch: Batch, cached: Rope, openedAt: number): void {
     if (this.#isStopped) return
     const { clock, node } = this.#parts
@@ -136,13 +149,16 @@ export class JournalWriter {
     const { producers } = known ?? this.#begin(id, batch.base, tableOf(atBase ?? []), openedAt)
     const { base, end, producerId } = batch
     noteBatch(producers, sequenced(batch), base, end, clock.nowMs(), batch.transaction ?? null)
-    // A copy, as the log cache uses its memory again while a put that timed out may still be sending.
+    // Copy the bytes, because the log cache reuses its memory while a put that timed out may still be sending.
     const bytes = Buffer.concat(cached.chunks)
     this.#queue.add({ segment: id, base, end, bytes, producer: producers.get(producerId) ?? null, atBase })
     this.#schedule()
   }
 
-  /** A restore from before the entry that opened a segment would not know it. So it acknowledges nothing until that entry is stored. */
+  /**
+   * Starts tracking a segment. Its batches are not acknowledged until the metadata entry that opened it is in the
+   * object store, because a restore from older metadata would not know the segment.
+   */
   #begin(id: SegmentId, base: Offset, producers: ProducerTable, openedAt: number): OpenSegment {
     const segment: OpenSegment = { producers, end: base, heldBytes: 0, cancelWait: () => {} }
     this.#segments.set(id, segment)
@@ -157,7 +173,7 @@ export class JournalWriter {
     return segment
   }
 
-  /** Forgets the segments that have ended. */
+  /** Periodic maintenance. Among other things, forgets the segments that are no longer open. */
   look(): void {
     const { journals } = this.#parts.node().metadata
     for (const [id, segment] of this.#segments) {
@@ -171,7 +187,10 @@ export class JournalWriter {
     this.#endQuietly()
   }
 
-  /** Else the last records before a pause would outlive their retention, and their topic. */
+  /**
+   * Writes an empty object to an idle journal, so that its last object with records can be deleted. Otherwise those
+   * records would outlive their retention, and even their topic.
+   */
   #endQuietly(): void {
     const place = this.#place
     if (place === null || this.#isStopped || !this.gatherer.keepsRecords) return
@@ -185,7 +204,7 @@ export class JournalWriter {
     for (const segment of this.#segments.values()) segment.cancelWait()
   }
 
-  /** Acknowledges nothing more, and has the journal taken over. */
+  /** Stops acknowledging and closes the journal in the metadata, which starts its takeover. */
   close(why: string): void {
     if (this.#isStopped) return
     this.stop()
@@ -201,7 +220,7 @@ export class JournalWriter {
     closing().catch(error => this.#failed(error))
   }
 
-  /** By a timer also where an object is due at once: the batches of one request then share it. */
+  /** Uses a timer even if an object is due immediately, so that the batches of one request share it. */
   #schedule(): void {
     const { dueMs } = this.#queue
     if (dueMs === null || this.#isStopped || dueMs >= (this.#timer?.dueMs ?? Number.POSITIVE_INFINITY)) return
@@ -224,7 +243,7 @@ export class JournalWriter {
     const { clusterId, life } = this.#parts
     const key = journalObjectKey(clusterId, this.id, object.number)
     const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object)
-    // After a lost response the number is taken by this very object.
+    // If the response to an earlier attempt was lost, the key already holds this same object, which counts as success.
     const put = async () => (await store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(store, key, body))
     const isStored = await askAgain(put, async waitMs => {
       await life.sleep(Math.min(waitMs, retryMsMax))

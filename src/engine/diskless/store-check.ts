@@ -1,9 +1,10 @@
 /**
- * A node writes and takes over journals only after two checks of its own store, in each of its runs:
+ * After every start, a node writes and takes over journals only when its own object store has passed two checks:
  *
- * - It finds its cluster there. With a wrong URL or an empty mount point, nobody would find the records that it acknowledges, and its
- *   takeovers would find empty journals.
- * - The store can fence a writer. A bucket may have been copied to another server, or a proxy put before it, since the last start.
+ * - The store contains this cluster. With a wrong URL or an empty mount point, no other node would find the records
+ *   that this node acknowledges, and this node's takeovers would find empty journals.
+ * - The store can fence a writer. Since the last start, the bucket may have been copied to another server, or a proxy
+ *   put in front of it.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -15,7 +16,9 @@ import type { ArchiveParts } from '../tiering/parts.ts'
 
 const firstPauseMs = 50
 const pauseMsMax = 1000
-/** An operator may correct a proxy while the node runs. */
+/**
+ * How long a failed fencing test is remembered. It is repeated because an operator may fix a proxy while the node runs.
+ */
 const unfitForMs = 60_000
 
 export class StoreCheck {
@@ -26,7 +29,7 @@ export class StoreCheck {
   #isFencing = false
   #unfit: { readonly why: string; readonly atMs: number } | null = null
 
-  /** `isOpen`: tiered storage has found the cluster, which it does in its own time. */
+  /** `isOpen` says whether tiered storage has already found the cluster in the store, which it checks independently. */
   constructor(parts: ArchiveParts, isOpen: () => boolean) {
     this.#parts = parts
     this.#isOpen = isOpen
@@ -37,12 +40,12 @@ export class StoreCheck {
     return this.#hasCluster && this.#isFencing
   }
 
-  /** The store has shown that it cannot fence. */
+  /** A message for the operator if the store has failed the fencing test; otherwise null. */
   get problem(): string | null {
     return this.#unfit && `topics with tidelog.flush=store are stopped: ${this.#unfit.why}; ${fencingAdvice}`
   }
 
-  /** Rejects with `CLOSED` when it is not wanted any more. */
+  /** Resolves once both checks have passed. Rejects with `CLOSED` when `isWanted` returns false. */
   async whenPassed(isWanted: () => boolean): Promise<void> {
     for (let pauseMs = firstPauseMs; !this.isPassed; pauseMs = nextBackoffMs(pauseMs, pauseMsMax)) {
       if (!(await this.#passes())) await this.#parts.life.sleep(pauseMs)
@@ -50,7 +53,9 @@ export class StoreCheck {
     }
   }
 
-  /** Null where the store can fence. Rejects with the store's error where there is no verdict. */
+  /**
+   * Returns why the store cannot fence, or null if it can. Rejects with the store's error if the test is inconclusive.
+   */
   async whyUnfit(): Promise<string | null> {
     const unfit = this.#unfit
     if (this.#isFencing) return null
@@ -66,7 +71,8 @@ export class StoreCheck {
     const { journals, isStateless } = node().metadata
     const isInUse = isStateless || journals.records.size > 0
     const folder = checkFolder(random)
-    // A store that loses only some races must not pass by being asked again.
+    // After a failure, repeat the thorough test, so that a store that fails only some races cannot pass on a quick
+    // retry.
     const count = isInUse && this.#unfit === null ? rounds.quick : rounds.thorough
     const why = await whyNotAtomic({ store, folder, rounds: count, sleep: waitMs => life.sleep(waitMs), goesOn: true })
     const isNews = why !== null && this.#unfit === null

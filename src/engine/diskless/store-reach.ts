@@ -1,10 +1,11 @@
 /**
- * Finds out that this node alone cannot reach the object store, and then gives its work there to others:
+ * Detects that only this node cannot reach the object store, and then hands its work there to other nodes:
  *
- *     something waits ──► own probe fails, another node's succeeds (twice) ──► tell all nodes ──► close the journal, hand over Raft's lead
+ *     work is stalled ──► own probe fails, another node's succeeds (twice) ──► notify all nodes ──► close the journal, transfer Raft leadership
  *
- * Only another node's success counts. While no node reaches the store nothing moves: a closed journal could not be taken over, and its
- * partitions would lose their readers, too. Nothing here is needed for safety, as the takeover fences this node like any other.
+ * Work moves only if another node's probe succeeds. While no node reaches the store nothing moves, because a closed
+ * journal could not be taken over and its partitions would become unreadable too. Safety does not depend on this class,
+ * because the takeover fences this node like any other.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -21,19 +22,25 @@ import { decided } from '../tiering/parts.ts'
 import type { DisklessParts } from './parts.ts'
 
 const lookMs = 1000
-/** Looks in a row at which something waits. Then the node probes. */
+/** The node probes the store after this many consecutive checks have found stalled work. */
 const waitingLooksMin = 3
-/** It has time for three attempts. */
+/** Long enough for three attempts. */
 const probeMsMax = 4000
-/** A store that comes back for all nodes between two probes looks the same, but only once. */
+/**
+ * How often in a row this node's probe must fail while another node's succeeds. That also happens when the store
+ * recovers for all nodes between the two probes, but only once.
+ */
 const strikesMin = 2
-/** Of the writers, and of the voters. */
+/** How many possible writers, and how many voters, are asked to probe the store. */
 const askedMax = 2
 
 export class StoreReach {
   readonly #parts: DisklessParts
   readonly #isWaiting: () => boolean
-  /** A node that fails again and again stays out for longer each time, like a disk that keeps filling up. */
+  /**
+   * A node that fails repeatedly is excluded for longer each time, with the same backoff as a disk that keeps filling
+   * up.
+   */
   readonly #lasting = new LastingRoom()
   #isOut = false
   #waitingLooks = 0
@@ -42,13 +49,13 @@ export class StoreReach {
   #turn = 0
   #probing: Promise<boolean> | null = null
 
-  /** `isWaiting`: a journal makes no progress here. */
+  /** `isWaiting` says whether a journal is stalled on this node. */
   constructor(parts: DisklessParts, isWaiting: () => boolean) {
     this.#parts = parts
     this.#isWaiting = isWaiting
   }
 
-  /** Ends with `CLOSED`, or when the node has nothing to watch any more. */
+  /** Runs until the node has nothing to watch, or rejects with `CLOSED` when the node stops. */
   async watch(isWanted: () => boolean): Promise<void> {
     while (isWanted() || this.#isOut) {
       await this.#parts.life.sleep(lookMs)
@@ -84,7 +91,7 @@ export class StoreReach {
   async #look(): Promise<void> {
     const { node, clock } = this.#parts
     this.#waitingLooks = this.#waits() ? this.#waitingLooks + 1 : 0
-    // An earlier release would give the partitions back at once.
+    // Only if all nodes are upgraded: an earlier release would move the partitions back immediately.
     const isSuspect = this.#waitingLooks >= waitingLooksMin && outdatedNodes(node().metadata, forwarding).length === 0
     const isAsked = this.#isOut || (isSuspect && !node().isAlone)
     if (!isAsked || (await this.probe())) {
@@ -96,7 +103,10 @@ export class StoreReach {
     await this.#giveWay()
   }
 
-  /** The leader also puts the metadata, which the journals of all nodes wait for. */
+  /**
+   * Whether work on this node is waiting for the store. That includes the Raft leader's metadata uploads, which the
+   * journals of all nodes wait for.
+   */
   #waits(): boolean {
     const { isLeader, stored } = this.#parts.node()
     const isStill = stored.through === this.#storedThrough
@@ -121,7 +131,7 @@ export class StoreReach {
     if (!wasOut) {
       this.#lasting.look(true, clock.monotonicMs())
       this.#setOut(true)
-      // The node that takes over must have heard of it by then.
+      // Give the node that takes over time to learn that this node cannot reach the store.
       await this.#parts.life.sleep(lookMs / 2)
     }
     if (voter !== null) node().transferLead(voter)
@@ -129,7 +139,9 @@ export class StoreReach {
       await decided(this.#parts, { do: 'closeJournal', journal: journal.id })
   }
 
-  /** One of a few such nodes that has just put an object, and sees that volume. */
+  /**
+   * Asks a few nodes that satisfy `isFit` to probe the store. Returns one that succeeded and sees `volume`, or null.
+   */
   async #whoReaches(isFit: (nodeId: NodeId) => boolean, volume: string): Promise<NodeId | null> {
     const { others, isStaying, lacksStore } = this.#parts.node()
     const fit = others.filter(id => isFit(id) && isStaying(id) && !lacksStore(id))

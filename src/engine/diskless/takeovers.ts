@@ -1,6 +1,7 @@
 /**
- * Has closed journals taken in (`objects/journal/takeover.ts`). No order is needed: every node ranks the live nodes for a journal in the same
- * way, the first begins at once, and each other one when those before it have had their time.
+ * Drives the takeover of closed journals (`objects/journal/takeover.ts`). It needs no order from the controller,
+ * because every node ranks the live nodes for a journal in the same way. The first begins immediately, and each other
+ * node begins once those before it have had their time.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -18,18 +19,21 @@ import { decided } from '../tiering/parts.ts'
 import { type DisklessParts, whenStored } from './parts.ts'
 
 interface Watched {
-  /** When it was found closed, or the latest attempt here ended. */
+  /** When the journal was found closed, or when this node's latest attempt ended. */
   sinceMs: number
   isUnderWay: boolean
-  /** Why that attempt failed. */
+  /** Why the latest attempt failed. */
   problem: string | null
   toldMs: number
 }
 
 const turnMs = 5000
-/** Each holds a part of its journal in memory. */
+/** Concurrent takeovers are limited because each holds part of its journal in memory. */
 const underWayMax = 2
-/** A request is repeated until the wait would be longer; then the takeover begins anew, in this node's turn. */
+/**
+ * A store request is retried until the backoff would exceed this. The takeover then fails, and restarts after the delay
+ * for this node's rank.
+ */
 const retryMsMax = 1600
 const tellAgainMs = 60_000
 
@@ -38,16 +42,19 @@ export class Takeovers {
   readonly #parts: DisklessParts
   readonly #storeOf: (journal: Journal) => ObjectStore | null
   readonly #watched = new Map<number, Watched>()
-  /** Journals on volumes that were closed when this node started: an operator may have started it for them. */
+  /**
+   * Journals on volumes that were already closed when this node started. An operator may have started the node to take
+   * them over.
+   */
   #awaited: ReadonlySet<number> = new Set()
 
-  /** `storeOf`: null for a volume that this node does not see. */
+  /** `storeOf` returns null for a journal on a volume that this node does not see. */
   constructor(parts: DisklessParts, storeOf: (journal: Journal) => ObjectStore | null) {
     this.#parts = parts
     this.#storeOf = storeOf
   }
 
-  /** The metadata has this node's registration. */
+  /** Call once the local metadata includes this node's registration. */
   start(): void {
     const journals = [...this.#parts.node().metadata.journals.records.values()]
     this.#awaited = new Set(
@@ -55,7 +62,7 @@ export class Takeovers {
     )
   }
 
-  /** Closed journals whose segments wait. */
+  /** The number of closed journals whose segments wait for a takeover. */
   get count(): number {
     return this.#watched.size
   }
@@ -89,7 +96,11 @@ export class Takeovers {
     }
   }
 
-  /** Not for a volume that goes missing later, as the flag may stay in a command; and only when every node that may see it has had its turn. */
+  /**
+   * Whether `--accept-data-loss` allows giving up a journal whose volume is missing. Only for a journal that was closed
+   * before this node started, because the flag may have been left on the command line. And only after every node that
+   * might see the volume has had its time.
+   */
   #mayGiveUp({ id }: Journal, waitedMs: number): boolean {
     const { logs, node } = this.#parts
     const up = [...node().metadata.nodes.values()].filter(({ isUp }) => isUp)
@@ -104,7 +115,10 @@ export class Takeovers {
     report({ event: 'archive problem', what: watched.problem })
   }
 
-  /** The journal's own node first, if it is back and reaches the store; the others in a circle, so that the journals of several nodes go to several. */
+  /**
+   * This node's rank for taking over a journal. The journal's own node is first if it is up and reaches the store. The
+   * others follow in circular id order, so that the journals of different nodes go to different nodes.
+   */
   #rank({ nodeId: owner }: Journal): number {
     const { node, nodeId } = this.#parts
     const place = (id: NodeId) => ((id - owner) >>> 0) + (node().lacksStore(id) ? 2 ** 32 : 0)
@@ -134,7 +148,7 @@ export class Takeovers {
     await this.#parts.storeCheck.whenPassed(() => node().metadata.journals.records.get(journal.id)?.state === 'closed')
     const pending = pendingSegments(node().metadata, journal.id)
     if (pending.length === 0) return
-    // Readers and retrying producers are shown what is taken in, so a restore must find these segments too.
+    // Consumers and retrying producers will see the recovered records, so a restore must find these segments too.
     const stored = whenStored(this.#parts)
     stored.catch(() => {})
     const losses: string[] = []
@@ -144,7 +158,8 @@ export class Takeovers {
       if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
     }
     const store = this.#retrying(urgentStore)
-    // A node from an old backup gives names that the newer history has used. Nothing of its metadata is ever stored.
+    // Write objects only after this node's metadata is in the store. A node started from an old backup would reuse
+    // object names of the newer history, but its metadata is never stored, so it never writes them.
     const put: JournalStore['put'] = (...request) => stored.then(() => store.put(...request))
     const stores = {
       store: { ...store, put },

@@ -1,6 +1,7 @@
 /**
- * The balancer never moves an assigned partition. This note says when the assignments themselves are uneven, such as after a node has joined.
- * It does not count the other partitions: they can even out the numbers while one busy topic stays on the old nodes.
+ * Reports uneven explicit assignments, such as after a node has joined, because the balancer never moves an assigned
+ * partition. Unassigned partitions are not counted: they could even out the totals while one busy topic stays on the
+ * old nodes.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { isUneven } from '../../cluster/control/balance-plan.ts'
@@ -8,7 +9,7 @@ import { hasBrokerRole, hasStorageRole } from '../../cluster/eligibility.ts'
 import { type ClusterNote, namesText } from '../api/cluster-findings.ts'
 import type { ClusterNode, Topic } from '../api/storage.ts'
 
-/** `nodes`: those that are not leaving the cluster. */
+/** `nodes` are the nodes that are not leaving the cluster. */
 export function assignmentNotes(
   nodes: readonly ClusterNode[],
   topics: readonly Topic[],

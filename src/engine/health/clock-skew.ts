@@ -1,4 +1,6 @@
-/** Clocks that disagree, in words for `cluster health` and the log; and how the clock of a node of an old release is read. */
+/**
+ * Describes clock skew for `cluster health` and the broker log, and reads the clock of a node that runs an old release.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import type { ClockSkew, SkewedNode } from '../../node/cluster-clock.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -31,7 +33,10 @@ function durationText(ms: number): string {
   return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`
 }
 
-/** In its DescribeQuorum response every node gives the present time as its own last fetch. Version 2 fails between nodes: it lists client addresses. */
+/**
+ * Reads a node's clock through DescribeQuorum, in which every node reports the current time as its own last fetch. Uses
+ * version 1, because version 2 lists client addresses and so fails between nodes.
+ */
 export async function readOldClock(forwarder: Forwarder, nodeId: NodeId): Promise<number | null> {
   const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
   const response = await forwarder.askNode(nodeId, apis.describeQuorum, { topics }, responseMsMax, 1).catch(() => null)

@@ -1,6 +1,6 @@
 /**
- * An engine's part in the health of its cluster: it counts replicas, says what is wrong with the members, writes notes and lost records to
- * the log, and proposes the operator's repairs. `cluster-view.ts` makes the report.
+ * The engine's contribution to cluster health. It counts replicas, reports problems with nodes, logs notes and lost
+ * records, and proposes the operator's repair commands. `cluster-view.ts` builds the report.
  */
 
 import type { NodeId } from '../../base/ids.ts'
@@ -47,9 +47,9 @@ export interface ClusterHealthParts {
   readonly onEvent: (event: BrokerEvent) => void
 }
 
-/** Changes are gathered for so long before all partitions are looked at for the log. */
+/** Changes are collected for this long before all partitions are scanned for findings to log. */
 const logDelayMs = 3000
-/** Lost ranges that the log names at a time. */
+/** The maximum number of lost ranges that are logged at a time. */
 const loggedMax = 1000
 
 export class ClusterHealth implements Health {
@@ -59,7 +59,7 @@ export class ClusterHealth implements Health {
   readonly #sources: (() => readonly NodeProblem[])[] = []
   readonly #noteSources: (() => readonly ClusterNote[])[] = []
   readonly #expected = new Map<string, number>()
-  /** What holds and has been logged. */
+  /** The current findings that have already been logged. */
   #logged: ReadonlySet<string> = new Set()
   readonly #logs: Debounce
   #wasSharing = false
@@ -82,7 +82,7 @@ export class ClusterHealth implements Health {
     this.#logs.stop()
   }
 
-  /** A node has registered or is down, which may change who shares an address. */
+  /** Call when a node has registered or gone down, which may change which nodes share an address. */
   nodesChanged(): void {
     const isSharing = sharingFindings(this.#parts.node().metadata.nodes).notes.length > 0
     if (isSharing || this.#wasSharing) this.#logSoon()
@@ -212,7 +212,10 @@ export class ClusterHealth implements Health {
     if (this.#parts.node().others.length > 0) this.#logs.request()
   }
 
-  /** In steps, and the census keeps the counts. A view must be of one moment; made soon after this, it has little left to count. */
+  /**
+   * Counts replicas in small steps and caches the counts in the census. A cluster view must be built in one step, and
+   * has little left to count if it is built soon after this.
+   */
   async countReplicas(): Promise<void> {
     await this.#loggedTopics()
   }
@@ -258,7 +261,8 @@ type Member = Pick<Node, 'peer' | 'metadata' | 'others' | 'isLive' | 'connectedP
 function memberProblems(node: Member): ClusterProblem[] {
   const { peer: self, metadata, others } = node
   if (others.length === 0) return []
-  // The controller's word registers a node. Until its own log shows that, it knows the cluster as it once was, or not at all.
+  // The controller's response registers a node before its own metadata log shows that. Until then its metadata is
+  // outdated or empty.
   const own = metadata.nodes.get(self.nodeId)
   if (own?.incarnation !== self.incarnation || own.diskId !== self.diskId) return [metadataBehind(self.nodeId)]
   const { membership } = node.raft
@@ -270,32 +274,33 @@ function memberProblems(node: Member): ClusterProblem[] {
       problems.push({ code, message: `node ${nodeId} ${what}` })
     if (known === undefined) say('NODE_DOWN', 'has not joined the cluster yet')
     if (known?.isUp !== true) continue
-    // A node counts as up until its lease is over, and a new controller grants every node one. Its disk may be gone by then.
+    // Check the connection too: a node counts as up until its lease expires, and a new controller grants every node a
+    // lease. The node's disk may be gone by then.
     const isReached = node.isLive(nodeId) && reached.get(nodeId) === known.diskId
     if (!isReached) say('NODE_UNREACHABLE', `has no connection to node ${self.nodeId}`)
     if (!isSeated(metadata, membership, nodeId)) {
       say('NOT_VOTING', 'does not vote yet: the loss of another node could leave no majority')
     }
   }
-  // A node that is up with a new disk was named above.
+  // A node that is up with a new disk was already reported above.
   for (const nodeId of votersInTheWay(metadata, membership).filter(id => metadata.nodes.get(id)?.isUp !== true)) {
     problems.push({ code: 'NOT_VOTING', message: `node ${nodeId} is gone, and still counts as a voter` })
   }
   return problems
 }
 
-/** Turns changes of the cluster into events for the log: a new controller, a node that went down or came back. */
+/** Converts cluster changes into events for the broker log: a new controller, or a node that went down or came back. */
 export class ClusterNews {
   readonly #onEvent: (event: ClusterEvent) => void
   #controller: NodeId | null = null
-  /** Null until this node is registered: what it replays before that is history. */
+  /** Null until this node is registered, because the changes that it replays before that are old. */
   #nodes: Map<NodeId, { readonly isUp: boolean; readonly incarnation: number }> | null = null
 
   constructor(onEvent: (event: ClusterEvent) => void) {
     this.#onEvent = onEvent
   }
 
-  /** After the metadata or the controller may have changed. */
+  /** Call when the metadata or the controller may have changed. */
   update({ isRegistered, others, leader, metadata, peer }: Node): void {
     if (!isRegistered || (this.#nodes === null && others.length === 0)) return
     if (leader !== this.#controller) {

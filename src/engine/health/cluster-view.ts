@@ -1,8 +1,10 @@
 /**
- * A cluster for people: its nodes, who leads, which partitions lack replicas and why, in words. All of it is what the node that is asked
- * knows; a node that is cut off says so, and that what it tells may be old.
+ * Builds a readable view of the cluster: its nodes, the leaders, and which partitions lack replicas and why. The view
+ * reflects only what the responding node knows. A node that is partitioned from the quorum reports that, and warns that
+ * the view may be stale.
  *
- * "Healthy" is a promise: any one node may then be lost, with its disk, and no topic with several replicas loses a record.
+ * "Healthy" is a guarantee: any one node can then be lost, with its disk, and no topic with several replicas loses a
+ * record.
  */
 
 import { bytesText } from '../../base/bytes-text.ts'
@@ -32,20 +34,20 @@ import { isLostRange, type Lack, lackOf, nothing, offsetsText, whyLacking } from
 
 export interface NodeView extends ClusterNode, Counts {
   readonly isController: boolean
-  /** Of the metadata quorum. */
+  /** Whether the node is a voter of the metadata quorum. */
   readonly isVoter: boolean
-  /** It is a learner, and the voters are enough without it. */
+  /** True for a learner that will not be promoted, because there are enough voters. */
   readonly staysLearner?: boolean
 }
 
 interface Counts {
-  /** Partitions that it leads. */
+  /** The number of partitions that the node leads. */
   leads: number
-  /** Partitions that it has a replica of, or is to have. */
+  /** The number of partitions of which the node has or will get a replica. */
   copies: number
-  /** Partitions of which it lacks a segment that it should have. */
+  /** The number of partitions in which the node lacks a segment that it should have. */
   behind: number
-  /** Of the sealed segments among those. */
+  /** The size of the sealed segments that the node lacks. */
   behindBytes: number
 }
 
@@ -72,18 +74,18 @@ export interface ClusterView {
     readonly withoutLeader: number
     readonly tooFewInSync: number
   }
-  /** Of sealed segments, until they have all their replicas. */
+  /** The bytes that must be copied before all sealed segments have all their replicas. */
   readonly missingBytes: number
   /** Partitions whose open segment lacks a replica that no node has been given yet. */
   readonly unplacedOpen: number
   /** Partitions with records of which no replica is left. */
   readonly withLostRecords: number
-  /** The gravest first. */
+  /** Most severe first. */
   readonly problems: readonly ClusterProblem[]
   readonly notes: readonly ClusterNote[]
-  /** Of nodes that are draining or lost. */
+  /** The progress of nodes that are draining or lost. */
   readonly drains: readonly Drain[]
-  /** The first of each; `partitions` and `problems` count all. */
+  /** `affected` and `lost` list only the first few entries; `partitions` and `problems` count all. */
   readonly affected: readonly AffectedPartition[]
   readonly lost: readonly LostRange[]
 }
@@ -91,8 +93,9 @@ export interface ClusterView {
 type Viewed = Pick<Storage, 'nodes' | 'quorum' | 'health' | 'recovery'>
 
 /**
- * The view that scripts wait for. The node first catches up with the controller: else it could call a cluster healthy by what was true
- * before a disk was replaced. It also asks the other nodes for their corrupt replicas.
+ * An up-to-date cluster view, for scripts that wait until the cluster is healthy. The node first catches up with the
+ * controller; otherwise it could report as healthy the state from before a disk was replaced. It also asks the other
+ * nodes for their corrupt replicas.
  */
 export async function viewCurrentCluster(
   storage: Viewed & Pick<Storage, 'nodeId' | 'catchUp'>,
@@ -110,14 +113,17 @@ export async function viewCurrentCluster(
 const named = (problems: readonly ClusterProblem[], topics: readonly Topic[], affectedMax: number) =>
   problems.map(problem => withPlaces(problem, affectedMax > 0 ? topics : []))
 
-/** It counts as under-replicated, and no node is to blame. */
+/**
+ * For a partition that waits for a journal volume: it counts as under-replicated, but no node is reported as behind.
+ */
 const onVolume: Lack = { ...nothing }
 
 const mayBeOld = ({ code }: ClusterProblem) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND'
 
 /**
- * Why the next node must not be restarted yet, as far as that is up to this one; nothing when it has all its replicas, and a vote if it is to have one. Other
- * nodes that are down do not count: a whole cluster must be able to start without one.
+ * The reasons why this node is not ready for the next step of a rolling restart. Empty once it has all its replicas,
+ * and a vote if it should have one. Other nodes that are down are ignored, because a cluster must be able to start with
+ * one node missing.
  */
 export function whyNotCaughtUp(view: ClusterView, self: NodeId): ClusterProblem[] {
   const own = view.nodes.find(({ nodeId }) => nodeId === self)
@@ -127,13 +133,16 @@ export function whyNotCaughtUp(view: ClusterView, self: NodeId): ClusterProblem[
   if (own.behind > 0) reasons.push(catchingUp(self, own))
   if (!own.isVoter && own.staysLearner !== true)
     reasons.push({ code: 'NOT_VOTING', message: `node ${self} does not vote yet` })
-  // This node may be the one that is about to get them.
+  // Unplaced replicas count too, because this node may be about to get them.
   const unplaced = `${countText(view.unplacedOpen, 'partition')} an open segment with fewer replicas than wanted`
   if (view.unplacedOpen > 0) reasons.push({ code: 'COPIES_MISSING', message: unplaced })
   return reasons
 }
 
-/** Takes time by the partition. With an `affectedMax` of 0 no topic is named, in messages either. */
+/**
+ * Takes time proportional to the number of partitions. With an `affectedMax` of 0 no topic is named, not even in
+ * messages.
+ */
 export function viewCluster(
   storage: Viewed,
   topics: readonly Topic[],
@@ -184,7 +193,7 @@ export function viewCluster(
   }
 }
 
-/** The drains without the names of any topics but these. */
+/** Removes the names of topics other than `topics` from the drains. */
 function naming(drains: readonly Drain[], topics: readonly Topic[]): readonly Drain[] {
   if (drains.length === 0) return drains
   const names = new Set(topics.map(({ name }) => name))
@@ -209,7 +218,7 @@ class Survey {
   readonly #unplaced = { now: 0, forever: 0 }
   readonly unreadable = { lost: 0, lostRanges: 0, lostOpen: 0, offline: 0 }
   readonly #moving = { partitions: 0, bytes: 0 }
-  /** Names of topics. */
+  /** This set and the next two hold topic names. */
   readonly #withOneReplica = new Set<string>()
   readonly #withMinInsyncOne = new Set<string>()
   readonly #withQuorumInOneRack = new Set<string>()
@@ -218,7 +227,7 @@ class Survey {
 
   /** By `topic-partition`. */
   readonly #corrupt: ReadonlyMap<string, readonly CorruptSegment[]>
-  /** Of the partitions that a node is behind in, those where no repair can succeed, and their bytes. */
+  /** For each node, the number and bytes of the partitions in which it is behind and no repair can succeed. */
   readonly #stuck = new Map<NodeId, { partitions: number; bytes: number }>()
   readonly #waitingForVolume: ReadonlySet<string>
 
@@ -242,7 +251,7 @@ class Survey {
 
   /** `replicasDue`: a replication factor that the topic is about to be given. */
   add(topic: Topic, replicasDue: number): void {
-    // A stored topic has one writer, and needs no replica to outlive it.
+    // A diskless topic has one writer, and needs no replica to survive that writer's loss.
     const isStored = topic.settings.flush === 'store'
     for (const partition of topic.partitions) {
       const wanted = Math.max(partition.redundancy.wanted, isStored ? 0 : replicasDue)
@@ -313,7 +322,7 @@ class Survey {
     if (lost.length > 0) this.unreadable.lost++
     this.unreadable.lostRanges += lost.length
     if (lost.at(-1)?.end === null) this.unreadable.lostOpen++
-    // Without a leader nothing of it can be read, and that is said.
+    // A partition without a leader is entirely unreadable, which is reported separately.
     if (leader >= 0 && lost.length < unreadable.length) this.unreadable.offline++
     for (const { base, end, bytes } of lost.slice(0, this.#affectedMax - this.lost.length)) {
       this.lost.push({ topic, partition: index, base, end, bytes })
@@ -360,7 +369,7 @@ class Survey {
     return problems
   }
 
-  /** Whether no node that is up has the role, though some node is up. Adds that to `problems`. */
+  /** Whether some nodes are up but none of them has the role. If so, adds a problem to `problems`. */
   #lacks(role: string, hasIt: (node: ClusterNode) => boolean, problems: ClusterProblem[]): boolean {
     const up = this.#nodes.filter(({ isUp }) => isUp)
     if (up.length === 0 || up.some(hasIt)) return false
@@ -371,7 +380,7 @@ class Survey {
     return true
   }
 
-  /** For lost records: sealed segments are given up, and an open one is recovered. */
+  /** The advice for lost records: give up sealed segments, and recover an open one. */
   #remedies(): string[] {
     const { lostRanges, lostOpen } = this.unreadable
     const { topic = 'NAME', partition = 'N' } = this.lost.find(({ end }) => end === null) ?? {}

@@ -1,4 +1,7 @@
-/** Corrupt replicas as health and `tidelog cluster give-up` report them. Only their own nodes know of them: the metadata may still count them. */
+/**
+ * Reports corrupt replicas for health and `tidelog cluster give-up`. Only the node that holds a corrupt replica knows
+ * of it; the metadata may still count it as intact.
+ */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { needsNoReplica } from '../../chain/segment.ts'
 import type { Node } from '../../node/node.ts'
@@ -8,7 +11,7 @@ import type { CorruptionReport, CorruptReplica, CorruptSegment } from '../api/se
 /** Null for a node that did not respond. */
 export type ReplicasByNode = ReadonlyMap<NodeId, readonly CorruptReplica[] | null>
 
-/** Without what has been deleted or given up since the nodes looked. */
+/** Merges the nodes' lists, omitting segments that have been deleted or given up since the nodes reported them. */
 export function reportOf(node: Node, byNode: ReplicasByNode): CorruptionReport {
   const segments = new Map<number, CorruptSegment>()
   const nodeIds = [...byNode.keys()].sort((a, b) => a - b)

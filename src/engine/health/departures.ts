@@ -1,6 +1,6 @@
 /**
- * Carries out an operator's drain, undrain or removal, on any node. The metadata has the rules (`cluster/departures.ts`), and the
- * controller does the work of a drain. A request that is cut short leaves the node in a state from which it can be repeated.
+ * Executes an operator's drain, undrain or removal, on any node. The metadata validates the change
+ * (`cluster/departures.ts`), and the controller does the work of a drain. An interrupted request can be repeated.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { type CommandOf, elastic, shrinking, transactionTopicName } from '../../cluster/commands.ts'
@@ -22,10 +22,13 @@ import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.
 import type { Topic } from '../api/storage.ts'
 import { drainOf } from './drain-progress.ts'
 
-/** A removal waits so long for rolls and for the quorum, which take moments. It does not wait for copies. */
+/**
+ * How long a removal waits for rolls and for the quorum change, which are quick. It does not wait for replicas to be
+ * copied.
+ */
 const settleMsMax = 10_000
 const pollMs = 100
-/** Metrics ask often, and each look goes through all segments. */
+/** How long drain progress is cached. Metrics request it often, and computing it scans all segments. */
 const keptMs = 1000
 
 const unchanged: DepartureResult = { error: 'NONE', message: null, isChanged: false }
@@ -77,7 +80,8 @@ export class Departures implements DepartureService {
     if (state === 'unknown') return failed('BROKER_ID_NOT_REGISTERED', `there is no node ${nodeId}`)
     if (action === 'drain') return this.#become({ nodeId, state: 'draining' })
     if (action === 'undrain') return this.#become({ nodeId, state: 'active' })
-    // The response to a removal is lost when the removed node itself took the request, and the client repeats it.
+    // A repeated removal succeeds: if the removed node itself handled the request, the response is lost and the client
+    // retries.
     if (action === 'describe' || state === 'removed') return unchanged
     if (state === 'active' && action === 'remove') {
       const { openSegments, segmentsToCopy } = drainOf(this.#node(), nodeId, 'draining')
@@ -108,7 +112,7 @@ export class Departures implements DepartureService {
     const command = { do: 'setNodeState', ...change, nowMs: this.#clock.nowMs() } as const
     const isSo = () => this.stateOf(change.nodeId) === change.state
     if (isSo()) return unchanged
-    // The higher level rules out a downgrade, so it is raised only for a drain that needs it.
+    // The higher feature level prevents a downgrade, so it is used only for a drain that needs it.
     const level = whyNotState(node.metadata, command) === null ? elastic : shrinking
     const refusal = this.#whyNot(command, level) ?? (await this.#raiseLevel(level, change.state === 'lost'))
     const outcome = refusal ?? (await node.propose(command))
@@ -118,8 +122,8 @@ export class Departures implements DepartureService {
   }
 
   /**
-   * The metadata's refusal, with the command that removes its cause. Where min.insync.replicas is in the way too, that is named first:
-   * a replication factor below it would refuse every write with acks=all.
+   * The metadata's refusal, extended by the command that removes its cause. If `min.insync.replicas` is also an
+   * obstacle, it is reported first, because a replication factor below it would refuse every write with acks=all.
    */
   #whyNot(command: CommandOf<'setNodeState'>, level: number): Refused | null {
     const { metadata } = this.#node()
@@ -141,7 +145,7 @@ export class Departures implements DepartureService {
     )
   }
 
-  /** A dead node cannot be upgraded, so its removal passes over the nodes that are down. */
+  /** A dead node cannot be upgraded, so its removal ignores outdated nodes that are down. */
   async #raiseLevel(level: number, passesOverDown: boolean): Promise<Refused | null> {
     const node = this.#node()
     const old = outdatedNodes(node.metadata, level).filter(
@@ -153,7 +157,10 @@ export class Departures implements DepartureService {
   }
 }
 
-/** The transaction log's min.insync.replicas follows the number of nodes, like its replication factor. */
+/**
+ * Whether `nodes` nodes are too few for the topic's `min.insync.replicas`. `__transaction_state` is exempt: its value
+ * follows the number of nodes, like its replication factor.
+ */
 function needsMoreInSync({ name, settings, replicationFactor }: Topic, nodes: number): boolean {
   if (name === transactionTopicName || settings.flush === 'store' || !settings.isMinInsyncSet) return false
   return nodes < settings.minInsyncReplicas && settings.minInsyncReplicas <= replicationFactor

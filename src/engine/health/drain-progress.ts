@@ -1,4 +1,4 @@
-/** How far a drain is, and what holds it up. All of it follows from the metadata and from the free space that nodes report. */
+/** Computes a drain's progress and obstacles, from the metadata and the free space that nodes report. */
 import type { NodeId } from '../../base/ids.ts'
 import { fenceQuorumOf, isStored, type Replica } from '../../chain/segment.ts'
 import { replicaThrottle } from '../../cluster/broker-configs.ts'
@@ -13,7 +13,7 @@ export type Observer = Pick<Node, 'metadata' | 'raft' | 'roomOf'>
 
 type Cause = readonly [Obstacle['code'], message: string]
 
-/** Goes through all segments. */
+/** Scans all segments. */
 export function drainOf(node: Observer, nodeId: NodeId, state: Drain['state']): Drain {
   const holdings = holdingsOf(node.metadata, nodeId)
   const { writes, open, pending, inJournal, bytesToCopy, bytesInStore } = holdings

@@ -1,8 +1,14 @@
-/** Finds the topics of which the broker log may have something to say, without holding the event loop for all partitions. */
+/**
+ * Finds the topics that may have findings for the broker log, in steps, so that a scan of all partitions does not block
+ * the event loop.
+ */
 import { StepMeter, type Steps } from '../../io/steps.ts'
 import type { Topic } from '../api/storage.ts'
 
-/** Those with one replica, with min.insync.replicas=1, or with records that cannot be read. Leaves the replicas of all counted. */
+/**
+ * Returns the topics with one replica, with `min.insync.replicas=1`, or with unreadable records. As a side effect, the
+ * replica counts of all partitions are cached.
+ */
 export function* loggedTopics(
   topics: readonly Topic[],
   segmentsOf: (topic: Topic, index: number) => number,
@@ -13,7 +19,7 @@ export function* loggedTopics(
     if (topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1) found.add(topic.id)
     for (const partition of topic.partitions) {
       const segments = segmentsOf(topic, partition.index)
-      // Its topic was deleted between two steps.
+      // The topic was deleted between two steps.
       if (segments < 0) break
       const { wanted, unreadable } = partition.redundancy
       if (wanted === 1 || unreadable.length > 0) found.add(topic.id)

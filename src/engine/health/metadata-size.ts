@@ -1,4 +1,7 @@
-/** Every node keeps all metadata in memory, and reads all of it at a start. Beyond these sizes nothing is refused, but nothing is tested. */
+/**
+ * Warns when the metadata nears the largest tested size; nothing is refused beyond it. Every node keeps all metadata in
+ * memory and reads all of it at startup.
+ */
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
 

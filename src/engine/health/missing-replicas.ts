@@ -1,14 +1,17 @@
-/** What one partition lacks, over its open segment and its sealed ones, and that in words. */
+/** Computes and describes the replicas that one partition lacks, over its open and sealed segments. */
 import type { NodeId } from '../../base/ids.ts'
 import { lacksReplicas, type UnreadableRange } from '../../cluster/redundancy.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import type { PartitionStore } from '../api/storage.ts'
 
-/** Replicas that a partition should have and has not. */
+/** The replicas that a partition should have but lacks. */
 export interface Lack {
   /** Nodes whose replicas are incomplete, gone or down. */
   readonly missing: readonly NodeId[]
-  /** How many have no node yet: of the open segment, and of any segment. */
+  /**
+   * The number of missing replicas without an assigned node: `unplacedOpen` for the open segment, and `unplaced` for
+   * any segment.
+   */
   readonly unplacedOpen: number
   readonly unplaced: number
 }
@@ -20,19 +23,20 @@ export function lackOf(partition: PartitionStore, wanted: number, down: Readonly
   const { acknowledging, lacking, unplaced, unreadable } = partition.redundancy
   // No node can catch up with an open segment that is lost.
   if (unreadable.at(-1)?.end === null) return { missing: [...lacking.keys()], unplacedOpen: 0, unplaced }
-  // Where the open segment has all its replicas, other nodes that are named come or go with a reassignment, or are stood in for.
+  // If the open segment has all its replicas, the other listed nodes are not behind: a reassignment is adding or
+  // removing them, or another node stands in for them.
   const replicas = acknowledging.length >= wanted ? acknowledging : partition.replicas
   const leaving = partition.move?.removing ?? []
   const behind = replicas.filter(nodeId => !acknowledging.includes(nodeId) && !leaving.includes(nodeId))
   const placeless = Math.max(wanted - acknowledging.length - behind.length, 0)
-  // Those that went with their nodes, whose place another may take or they themselves.
+  // Attribute the remaining missing replicas to nodes that are down. Each may return or be replaced by another node.
   const gone = [...down].filter(nodeId => !replicas.includes(nodeId)).slice(0, placeless)
   const unplacedOpen = placeless - gone.length
   const missing = [...new Set([...behind, ...gone, ...lacking.keys()])]
   return { missing, unplacedOpen, unplaced: Math.max(unplacedOpen, unplaced) }
 }
 
-/** Empty where it lacks nothing and has a leader. */
+/** Returns an empty string if the partition lacks nothing and has a leader. */
 export function whyLacking(partition: PartitionStore, wanted: number, lack: Lack, down: ReadonlySet<NodeId>): string {
   const { unreadable } = partition.redundancy
   const dead = lack.missing.filter(nodeId => down.has(nodeId))

@@ -1,6 +1,6 @@
 /**
- * Health asks every node for what only that node knows: its corrupt replicas, whether it has stopped using the object store, and
- * whether the metadata may count replicas that its backup lacks.
+ * The request with which the health report asks every node for facts that only that node knows: its corrupt replicas,
+ * whether it has stopped using the object store, and whether the metadata may count replicas that its backup lacks.
  */
 
 import type { NodeId } from '../../base/ids.ts'
@@ -35,7 +35,10 @@ export const nodeHealthApi = peerApi(
     name: 'NodeHealthRequest',
     ...peerTable('nodeHealth'),
     body: {
-      /** The sender cannot reach the object store. It asks whether the receiver can, and sees this volume unless that is empty. */
+      /**
+       * Set by a sender that cannot reach the object store. Asks whether the receiver can, and whether it sees
+       * `volume`, unless that is empty.
+       */
       probesStore: tagged(20, 0, bool, false),
       volume: tagged(21, 0, string, ''),
     },
@@ -63,7 +66,7 @@ export interface NodeHealth {
   readonly storeProblem: string | null
   /** The node started from a backup, and has not yet corrected what the metadata says of its replicas. */
   readonly isRestoring: boolean
-  /** Its producers of stored topics have waited long for the object store. */
+  /** Whether the node's producers of diskless topics have waited a long time for the object store. */
   readonly waitsForStore: boolean
   readonly problems: readonly (Omit<NodeProblem, 'code'> & { readonly code: string })[]
   readonly serviceFailures: readonly string[]
@@ -79,7 +82,7 @@ export async function askNodeHealth(node: Node, ask: AskNode): Promise<ReadonlyM
   return new Map(await Promise.all(responses))
 }
 
-/** Nodes that are down or not connected are left out, since health names them anyway; so are those of an earlier release. */
+/** Skips nodes that are down or not connected, which health reports anyway, and nodes of an earlier release. */
 function nodesToAsk(node: Node): NodeId[] {
   return [...node.connectedPeers]
     .map(({ nodeId }) => nodeId)

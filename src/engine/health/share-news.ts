@@ -1,4 +1,4 @@
-/** Tells the log, once, when a node that has joined a cluster with partitions has been given its share of them. */
+/** Logs one event when a node that joined a cluster with partitions has received its share of them. */
 import type { BalanceStatus } from '../../cluster/control/load-reports.ts'
 import { loadOf } from '../../cluster/node-load.ts'
 import type { Node } from '../../node/node.ts'
@@ -12,7 +12,7 @@ export class ShareNews {
     this.#onEvent = onEvent
   }
 
-  /** After the first start of a node that did not found its cluster. */
+  /** Used only during the first run of a node that joined an existing cluster. */
   update({ metadata, peer }: Pick<Node, 'metadata' | 'peer'>, { isSettled }: BalanceStatus): void {
     if (this.#isOver || !isSettled) return
     this.#isOver = true

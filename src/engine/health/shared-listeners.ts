@@ -1,4 +1,4 @@
-/** What health says of listeners that several brokers advertise at one address. */
+/** Health findings about listeners that several brokers advertise at one address. */
 import type { NodeId } from '../../base/ids.ts'
 import { forwarding } from '../../cluster/commands.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
@@ -30,7 +30,7 @@ const addressText = ({ host, port }: SharedListener) => `${host.includes(':') ? 
 
 const sharedText = (shared: SharedListener) => `${listenerText(shared)} is shared at ${addressText(shared)}`
 
-/** It names no nodes, so that the log does not repeat it when one joins. */
+/** The note names no nodes, so that it is not logged again when a node joins. */
 const noteText = (shared: SharedListener) =>
   `${sharedText(shared)}: its clients see one broker, ${sharedBrokerId}; Kafka's share consumers are not served there, but tidelog/queue is`
 

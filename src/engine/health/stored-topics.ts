@@ -1,4 +1,7 @@
-/** What health says of topics with `tidelog.flush=store`. They need no replicas, so counting those shows none of it. */
+/**
+ * Health findings about topics with `tidelog.flush=store`. These need no replicas, so replica counts do not reveal
+ * their problems.
+ */
 
 import type { NodeId } from '../../base/ids.ts'
 import { partitionKey } from '../../chain/segment.ts'
@@ -21,7 +24,10 @@ export function storeUnreachable({ metadata, lacksStore }: Pick<Node, 'metadata'
     }))
 }
 
-/** A partition that has moved on has a leader, and yet its sealed segment may be nowhere but in a closed journal. */
+/**
+ * Reports journals that wait for a takeover. A partition may already have a new leader while its sealed segment exists
+ * only in a closed journal.
+ */
 export function takeoverFindings(metadata: Metadata) {
   const waiting = [...metadata.journals.records.values()].filter(
     ({ id, state }) => state === 'closed' && pendingSegments(metadata, id).length > 0,

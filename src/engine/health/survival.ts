@@ -1,6 +1,7 @@
 /**
- * How many more nodes, machines or racks the cluster can lose at once, whichever they are. The metadata survives while a majority of
- * its voters runs. The records survive while each one that was acknowledged with acks=all is on a running node or in the object store.
+ * Computes how many more nodes, machines or racks the cluster can lose at once, in the worst case. The metadata
+ * survives while a majority of its voters runs. The records survive while each one that was acknowledged with acks=all
+ * is on a running node or in the object store.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { isStored, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
@@ -13,17 +14,17 @@ import { majorityOf } from '../../raft/membership.ts'
 export interface Tolerance {
   readonly nodes: number
   readonly machines: number
-  /** Null where no node names its rack. */
+  /** Null if no node has a rack configured. */
   readonly racks: number | null
 }
 
 export interface Survival {
   readonly metadata: Tolerance
-  /** Of the weakest segment. Null where no record depends on a node's disk. */
+  /** The tolerance of the least protected segment. Null if no record depends on a node's disk. */
   readonly records: Tolerance | null
 }
 
-/** The loss of any `fatal` of these nodes is one too many. */
+/** A set of nodes that holds some data. The data does not survive the loss of any `fatal` of them. */
 interface Exposure {
   readonly nodeIds: readonly NodeId[]
   readonly fatal: number
@@ -47,7 +48,7 @@ export async function survivalOf(
   }
 }
 
-/** Without repetitions. */
+/** The distinct exposures of all retained segments. */
 function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Exposure[]> {
   const meter = new StepMeter()
   const found = new Map<string, Exposure>()
@@ -70,7 +71,7 @@ function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Expo
   return [...found.values()]
 }
 
-/** Sealed segments that stand for all whose records are only on disks. */
+/** One representative of each group of alike sealed segments whose records are only on disks. */
 function retainedKinds(partition: Partition): Segment[] {
   const sealed = groupsOf(partition)?.groups.map(({ first }) => first) ?? partition.chain.filter(needsReplicas)
   return sealed.filter(({ end }) => (end as number) > partition.logStartOffset)
@@ -88,7 +89,10 @@ function toleranceOf({ nodes }: Metadata, exposures: readonly Exposure[]): Toler
   }
 }
 
-/** The largest domains fail first. A node whose domain is not known may be in the first of them. */
+/**
+ * How many failure domains can be lost, assuming that the largest fail first. A node with an unknown domain is counted
+ * in the first one.
+ */
 function domainsSurvived({ nodeIds, fatal }: Exposure, domainOf: (nodeId: NodeId) => string | null): number {
   const domains = Map.groupBy(nodeIds, domainOf)
   let lost = domains.get(null)?.length ?? 0

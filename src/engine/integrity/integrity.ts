@@ -4,11 +4,13 @@
  *     a read fails ──► suspected ──verified──► corrupt ──► sealed ──► marked incomplete ──► rebuilt ──► counted again
  *     the scrubber, or a start, finds it ────────┘
  *
- * A corrupt replica keeps serving its valid batches to other nodes, and its files stay until complete ones replace them. So replicas that
- * are corrupt in different places repair each other. A replica without a seal file cannot be rebuilt in place: the chain's core copies
- * it anew, and may discard it only after the other replicas have given the whole segment once.
+ * A corrupt replica keeps serving its valid batches to other nodes, and its files stay until complete ones replace
+ * them. So replicas that are corrupt in different places repair each other. A replica without a seal file cannot be
+ * rebuilt in place. The chain's core replicates it again from scratch, and may discard the old files only after the
+ * whole segment has been read once from the other replicas.
  *
- * Nothing of this is stored. After a restart the core asks before it has a sealed replica counted again, and the replica is verified then.
+ * None of this state is persisted. After a restart the core calls `mayCount` before it reports a sealed replica as
+ * complete again, and the replica is verified then.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { systemCode, TidelogError } from '../../base/errors.ts'
@@ -32,18 +34,21 @@ import { ReplicaGone, Verifier } from './verifier.ts'
 interface Case {
   readonly partition: PartitionId
   readonly id: SegmentId
-  /** Null: it is missing, or the chain's core copies it anew. */
+  /** Null if the replica is missing, or the chain's core is replicating it again from scratch. */
   copy: SegmentCopy | null
-  /** What is wrong; null while it is only suspected. */
+  /** A description of the corruption; null while it is only suspected. */
   why: string | null
-  /** The core holds it for damaged, and waits to hear what to do. */
+  /** Whether the chain's core has marked the replica as damaged and waits for the decision of `whatOfDamaged`. */
   isDamagedInCore: boolean
   mayDiscard: boolean
   /** What stopped the last repair. */
   blocked: BatchUnavailable | null
-  /** The result of the last search for records that no place can supply, and the offsets that it covered. */
+  /**
+   * The result of the last search for records that neither a replica nor the object store can supply, and the offset
+   * range that it covered.
+   */
   search: { readonly from: Offset; readonly end: Offset; readonly unreadable: Offset | null } | null
-  /** The last reason that was logged for it. */
+  /** The last logged reason why the repair failed. */
   toldWhyNot: string | null
   attempts: number
   timer: Timer | null
@@ -52,7 +57,7 @@ interface Case {
 const workersMax = 4
 const retryMsMin = 100
 const retryMsMax = 10_000
-/** A replica that the disk fails to read so often is corrupt; one `EIO` may pass. */
+/** A replica counts as corrupt after this many failed reads, because a single `EIO` may be transient. */
 const unreadableAttempts = 3
 
 export class Integrity implements ReplicaChecks, RepairService {
@@ -63,7 +68,7 @@ export class Integrity implements ReplicaChecks, RepairService {
   readonly #cases = new Map<SegmentId, Case>()
   readonly #due = new Set<Case>()
   readonly #working = new Set<Promise<void>>()
-  /** Replicas that this process has read or written whole, without a fault. */
+  /** Replicas that this process has fully read or written without an error. */
   readonly #verified = new WeakSet<SegmentCopy>()
   readonly #rebuilt = new WeakSet<SegmentCopy>()
   #scrubbing: Promise<void> | null = null
@@ -86,20 +91,20 @@ export class Integrity implements ReplicaChecks, RepairService {
     return { ...this.#counts, scrubbedBytes: this.#scrubber.bytes, scrubPasses: this.#scrubber.passes }
   }
 
-  /** The cluster knows this boot. */
+  /** Call once this incarnation is registered with the cluster. */
   start(): void {
     this.#scrubbing ??= this.#scrubber.run().catch(error => this.#fail(error))
     this.#work()
   }
 
-  /** Resolves when nothing of it touches the disk any more. */
+  /** Resolves when neither the scrubber nor a repair touches the disk any more. */
   async close(): Promise<void> {
     this.#life.end()
     for (const { timer } of this.#cases.values()) timer?.cancel()
     await Promise.all([this.#scrubbing, ...this.#working])
   }
 
-  // ── what the chain's core and readers ask
+  // ── calls from the chain's core and from readers
 
   lacks(partition: PartitionId, id: SegmentId): void {
     // A backup that is older than the metadata is not corrupt; `recovery/restored-node.ts` corrects the metadata.
@@ -123,7 +128,8 @@ export class Integrity implements ReplicaChecks, RepairService {
   mayCount(id: SegmentId, isFromEarlierBoot: boolean): boolean {
     const { copy, log } = this.#parts.copies.find(id) ?? {}
     if (copy === undefined || log === undefined) return false
-    // A new replica counts when it is in its files. So a new disk is filled at the flusher's pace, and is done when health says so.
+    // A new replica counts only once it is flushed to its segment file. So a new disk fills at the flusher's pace, and
+    // is complete when health reports it so.
     const node = this.#parts.node()
     const segment = node.partitions.segmentRecord({ topicId: log.topicId, index: log.index }, id)
     if (!copy.isFlushed && segment !== null && !isReplica(segment, node.peer)) return false
@@ -138,7 +144,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     return segment !== null && this.#sourcesOf(found, segment).exist
   }
 
-  // ── what other nodes ask
+  // ── requests from other nodes
 
   corruptReplicas(): CorruptReplica[] {
     return [...this.#cases.values()]
@@ -163,7 +169,7 @@ export class Integrity implements ReplicaChecks, RepairService {
 
   // ── cases
 
-  /** Null where this node has no such replica. */
+  /** Returns the repair case of a replica, and opens one if necessary. Null if this node has no such replica. */
   #open(id: SegmentId | null): Case | null {
     const stored = id === null ? undefined : this.#parts.copies.find(id)
     if (id === null || stored === undefined) return null
@@ -175,7 +181,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     const unknown = { why: null, blocked: null, search: null, toldWhyNot: null, timer: null }
     const found: Case = { partition, id, copy, ...unknown, isDamagedInCore: false, mayDiscard: false, attempts: 0 }
     this.#cases.set(id, found)
-    // Never within the step of the core that asked.
+    // Start from a timer, never inside the step of the core that called.
     this.#retry(found, 0)
     return found
   }
@@ -233,7 +239,7 @@ export class Integrity implements ReplicaChecks, RepairService {
       await this.#advance(found)
     } catch (error) {
       if (!(error instanceof ReplicaGone)) this.#noteFailure(found, error)
-      // A repair that fails late must not keep the disk busy.
+      // Back off in proportion to the time spent, so that a repair that fails late does not keep the disk busy.
       if (!(error instanceof ReplicaGone || error instanceof BatchUnavailable))
         waitMs = 4 * (clock.monotonicMs() - beganMs)
     }
@@ -260,7 +266,7 @@ export class Integrity implements ReplicaChecks, RepairService {
 
   // ── one attempt
 
-  /** Takes the case as far as it goes now. It is tried again unless it has ended. */
+  /** Advances the repair case as far as is possible now. The caller retries unless the case has ended. */
   async #advance(found: Case): Promise<void> {
     const { copies, node } = this.#parts
     // Before the first lease the metadata may be older than the disk.
@@ -273,7 +279,8 @@ export class Integrity implements ReplicaChecks, RepairService {
     const sources = this.#sourcesOf(found, segment)
     if (!sources.exist) throw new TidelogError('REFUSED', 'the segment has no other replica')
     if (segment.end === null) return sources.askForRoll()
-    // A cache copy is not repaired. The next change of the record evicts it, and a roll is one.
+    // A cache copy is not repaired. The next change of the partition's metadata record evicts it, so a roll is
+    // requested to cause one.
     if (found.copy?.isCache === true && !isReplica(segment, node().peer)) {
       node().partitions.roll(found.partition, 'replicas wanted')
       return
@@ -291,7 +298,10 @@ export class Integrity implements ReplicaChecks, RepairService {
     }
   }
 
-  /** Only where the repair has nothing to go on: a segment that another complete replica may supply is not read for this. */
+  /**
+   * Finds the first record that cannot be read from any source. Runs only if the repair is stuck; a segment that
+   * another complete replica may supply is not scanned.
+   */
   async #searchUnreadable(found: Case): Promise<void> {
     const { copies, node } = this.#parts
     const segment = this.#segmentOf(found)
@@ -305,7 +315,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     const from = Math.max(blockedAt ?? segment.base, logStart) as Offset
     const end = segment.end ?? own?.copy.progress.flushedEnd ?? segment.base
     const { search } = found
-    // An open segment grows, and is not read again for that.
+    // Reuse the last result. An open segment is not scanned again just because it has grown.
     if (search?.from === from && (search.end === end || segment.end === null)) return
     const afterPiece = (bytes: number) => (own === undefined ? this.#sleepFor(bytes) : this.#pace(own.copy, bytes))
     found.search = { from, end, unreadable: await firstUnreadable({ from, end, own, sources, afterPiece }) }
@@ -317,7 +327,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     else this.#confirm(found, why)
   }
 
-  /** Null where no node has to keep it any more. */
+  /** The segment's metadata, or null if it no longer needs any replica. */
   #segmentOf({ partition, id }: Case): Segment | null {
     const segment = this.#parts.node().partitions.segmentRecord(partition, id)
     return segment === null || segment.state === 'deleting' || needsNoReplica(segment) ? null : segment
@@ -335,7 +345,10 @@ export class Integrity implements ReplicaChecks, RepairService {
     return this.#standingOf(id) === 'clean' && this.#parts.node().chain?.segments.get(id)?.isSealDurable === true
   }
 
-  /** The repair goes on where this fails: an older node keeps the feature level down, or the cluster has no majority. */
+  /**
+   * Marks this node's replica as incomplete in the metadata. The repair continues if this fails, which happens when an
+   * outdated node holds back the feature level or the cluster has no quorum.
+   */
   async #markIncomplete({ partition: { topicId, index } }: Case, { id, complete }: Segment): Promise<void> {
     const { nodeId, diskId, incarnation } = this.#parts.node().peer
     if (complete === null || complete.length < 2 || !complete.includes(nodeId)) return
@@ -347,7 +360,7 @@ export class Integrity implements ReplicaChecks, RepairService {
   async #rebuild(found: Case, copy: SegmentCopy, record: Segment, sources: RepairSources): Promise<void> {
     const { copies, node } = this.#parts
     const log = copies.logOf(found.partition)
-    // One batch is cheaper to ask for than a file is to write.
+    // First retry the batch that blocked the last attempt, because fetching one batch is cheaper than writing a file.
     if (found.blocked !== null) {
       await sources.fetch(found.blocked.offset)
       found.search = null
@@ -384,7 +397,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     this.#verifier.check(copy)
   }
 
-  /** As fast as the chain's core copies segments. */
+  /** Throttles to the rate at which the chain's core copies segments. */
   async #sleepFor(bytes: number): Promise<void> {
     await this.#life.sleep((bytes * 1000) / this.#parts.node().settings.chain.repairBytesPerSecond)
   }

@@ -1,4 +1,4 @@
-/** What the detection and repair of corrupt replicas work with. */
+/** The dependencies of the detection and repair of corrupt replicas. */
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
@@ -15,14 +15,14 @@ export interface IntegrityParts {
   readonly store: LogStore
   readonly copies: StoredCopies
   readonly compute: Compute
-  /** Left out for no scrubbing. */
+  /** Undefined disables scrubbing. */
   readonly scrub: ScrubSettings | undefined
   readonly node: () => Node
-  /** Null where there are no other nodes. */
+  /** Returns null if there are no other nodes. */
   readonly others: () => OtherCopies | null
   /** Null without an object store. */
   readonly archived: (partition: PartitionId) => ArchivedReads | null
-  /** Raises the cluster's feature level where the command needs that. */
+  /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void

@@ -1,10 +1,12 @@
-/** What nodes ask each other about corrupt replicas. Only nodes whose program knows feature level 10 are asked. */
+/**
+ * Requests between nodes for the repair of corrupt replicas. They are sent only to nodes that support feature level 10.
+ */
 import { bytes, int16, int32, int64, message, uuid } from '../../wire/messages/schema.ts'
 import { peerApi, peerTable } from '../api/peer-api.ts'
 
 const about = { topicId: uuid, index: int32, segment: int64 }
 
-/** The body of a replica's seal file. */
+/** Fetches the body of a replica's seal file. */
 export const readSealApi = peerApi(
   'ReadSeal',
   message({ name: 'ReadSealRequest', ...peerTable('readSeal'), body: about }),

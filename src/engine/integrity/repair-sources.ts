@@ -1,4 +1,4 @@
-/** Where the repair of one replica gets what its own files have lost: from other replicas and the object store. */
+/** The sources from which the repair of a replica fetches lost data: other replicas and the object store. */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
@@ -20,7 +20,7 @@ import type { Lifetime } from '../tiering/lifetime.ts'
 import type { IntegrityParts } from './parts.ts'
 import { readSealApi, rollSegmentApi } from './repair-requests.ts'
 
-/** No other place gave the batch at an offset. `isFinal`: all of them responded. */
+/** No other source supplied the batch at `offset`. `isFinal` is true if all sources responded. */
 export class BatchUnavailable extends TidelogError {
   readonly offset: Offset
   readonly isFinal: boolean
@@ -50,7 +50,7 @@ export class RepairSources {
     this.#segment = segment
   }
 
-  /** Whether the segment is anywhere but on this disk. */
+  /** Whether the segment has another replica or is in the object store. */
   get exist(): boolean {
     return this.#replicas.length > 0 || isArchived(this.#segment)
   }
@@ -71,7 +71,7 @@ export class RepairSources {
     return records
   }
 
-  /** Reads the whole segment from the other complete replicas; rejects where they cannot give it. */
+  /** Reads the whole segment from the other complete replicas, and rejects if they cannot supply it. */
   async proveComplete(afterPiece: (bytes: number) => Promise<void>): Promise<void> {
     const segment = { ...this.#segment, end: this.#segment.end as Offset }
     const holders = this.#replicas.filter(nodeId => segment.complete?.includes(nodeId))
@@ -86,7 +86,10 @@ export class RepairSources {
     }
   }
 
-  /** Rejects where the producers' state is not known anywhere now: a seal file without it would hide aborted transactions. */
+  /**
+   * Finds a valid seal file, or the producer state at the segment's base offset. Rejects if neither is available now,
+   * because a seal file without producer state would hide aborted transactions.
+   */
   async known(): Promise<Rebuilding['known']> {
     const segment = this.#segment
     const isValid = (seal: SealBody | null): seal is SealBody =>
@@ -99,7 +102,8 @@ export class RepairSources {
         response?.errorCode === 0 ? decodeSound(sealBody, response.seal, `the seal from node ${nodeId}`) : null
       if (isValid(seal) && seal.knowsProducers) return { seal }
     }
-    // Compaction has removed batches that the producers' state depends on.
+    // The producer state of a compacted segment cannot be rebuilt from its batches, because compaction has removed some
+    // of them.
     if (segment.sealReason !== 'compaction') {
       if (segment.base === 0) return { producersAtBase: [] }
       const before = predecessor(this.#parts.node().metadata.partition(this.#partition) ?? { chain: [] }, segment.id)
@@ -132,13 +136,16 @@ interface Own {
 export interface Search {
   readonly from: Offset
   readonly end: Offset
-  /** Undefined where this node has no files of the segment. */
+  /** Undefined if this node has no files of the segment. */
   readonly own: Own | undefined
   readonly sources: Pick<RepairSources, 'fetch'>
   readonly afterPiece: (bytes: number) => Promise<void>
 }
 
-/** The first offset of a segment that no source can supply, found by reading as a consumer would; null if all can be read. Rejects while a place that may have a batch does not respond. */
+/**
+ * The first offset of a segment that no source can supply, found by reading as a consumer would; null if all offsets
+ * can be read. Rejects if a source that may have a batch does not respond.
+ */
 export async function firstUnreadable({ from, end, own, sources, afterPiece }: Search): Promise<Offset | null> {
   for (let next = from; next < end; ) {
     let piece: Buffer

@@ -1,4 +1,7 @@
-/** Reads all replicas on this node's disk, slowly and again and again, so that corruption is found while other replicas can repair it. */
+/**
+ * Slowly and repeatedly reads all replicas on this node's disk, so that corruption is found while other replicas can
+ * still repair it.
+ */
 import type { SegmentId } from '../../base/ids.ts'
 import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import { canWait } from '../api/faults.ts'
@@ -13,11 +16,11 @@ export interface Findings {
   suspect(id: SegmentId): void
 }
 
-/** A node that has just started has more urgent work for its disk. */
+/** The delay before the first pass, because a node that has just started has more urgent work for its disk. */
 const firstPassMs = 60_000
 /** Opening a replica and reading its seal file counts as this many bytes. */
 const bytesPerReplica = 16 * 1024
-/** Shorter waits are added up. */
+/** Shorter throttling delays are accumulated until they reach this. */
 const waitMsMin = 10
 
 export class Scrubber {
@@ -54,7 +57,8 @@ export class Scrubber {
   async #pass(settings: ScrubSettings): Promise<void> {
     const { copies, store } = this.#parts
     const ids = copies.all().flatMap(({ id, hasFile }) => (hasFile ? [id] : []))
-    // A node that is restarted more often than a pass takes must not check the same replicas each time.
+    // Start at a varying position, so that a node that restarts before it finishes a pass does not always check the
+    // same replicas.
     const first = Math.floor(store.io.clock.nowMs()) % ids.length
     for (let i = 0; i < ids.length; i++) {
       await this.#scrub(ids[(first + i) % ids.length] as SegmentId, settings)

@@ -6,13 +6,16 @@ import { verifyReplica } from '../../log/verify-replica.ts'
 import type { Lifetime } from '../tiering/lifetime.ts'
 import type { IntegrityParts } from './parts.ts'
 
-/** The replica was deleted or replaced while it was worked on. */
+/** Thrown if the replica was deleted or replaced during a verification or repair. */
 export class ReplicaGone extends Error {}
 
 export class Verifier {
   readonly #parts: IntegrityParts
   readonly #life: Lifetime
-  /** Page-aligned memory is costly to get. There are as many as verifications have run at once. */
+  /**
+   * A pool of page-aligned buffers, which are costly to allocate. It grows to the highest number of concurrent
+   * verifications.
+   */
   readonly #idlePages: Buffer[] = []
 
   constructor(parts: IntegrityParts, life: Lifetime) {
@@ -20,15 +23,15 @@ export class Verifier {
     this.#life = life
   }
 
-  /** Throws where the node stops, or where the replica is not the segment's any more. */
+  /** Throws if the node is stopping, or if the replica has been deleted or replaced. */
   check(copy: SegmentCopy): void {
     this.#life.check()
     if (this.#parts.copies.find(copy.id)?.copy !== copy) throw new ReplicaGone()
   }
 
   /**
-   * What is wrong with the replica, or null. It is not held meanwhile, so that a slow scrub delays no deletion; what is found in files that
-   * are being deleted does not count.
+   * Returns a description of the replica's corruption, or null. The replica is not pinned meanwhile, so that a slow
+   * scrub delays no deletion. Errors in files that are being deleted are ignored.
    */
   async verify(id: SegmentId, pace?: (bytes: number) => Promise<void>): Promise<string | null> {
     const { copies, compute, node } = this.#parts
@@ -46,7 +49,7 @@ export class Verifier {
     try {
       const why = await verifyReplica(log, copy, { memory, isAligned: pages !== null, checksum, afterPiece })
       this.check(copy)
-      // Else sendfile would go on sending what was valid when it was first read.
+      // Forget the ranges that were verified earlier, or sendfile would keep sending them unchecked.
       if (why !== null) log.store.checked.forget(copy)
       return why
     } finally {

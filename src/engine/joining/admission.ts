@@ -1,4 +1,7 @@
-/** How a node of the cluster responds to one that wants to join. Everything is checked before the feature level is raised or an id is given. */
+/**
+ * Handles a node's request to join the cluster. All checks run before the feature level is raised or a node id is
+ * assigned.
+ */
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
 import { whyNoId } from '../../cluster/peer-records.ts'
@@ -12,17 +15,20 @@ import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.
 export interface Admitter {
   readonly node: Node
   readonly clusterId: TopicId
-  /** All nodes, this one among them. */
+  /** The addresses of all nodes, including this one. */
   readonly known: () => readonly PeerAddress[]
 }
 
 export interface JoinRequest {
   readonly diskId: DiskId
-  /** `anyNode` for a new id. */
+  /** The requested node id, or `anyNode` for a new one. */
   readonly wanted: NodeId
-  /** Its inter-node address. Left out where it names none. */
+  /** The joining node's inter-node address. Omitted if it sent none. */
   readonly address?: Omit<PeerAddress, 'nodeId'> | null
-  /** Connects to the address that the node has named. Resolves with why it is not reached there, or with null. */
+  /**
+   * Connects to the address that the joining node sent. Resolves with null on success, or with the reason why it is
+   * unreachable.
+   */
   readonly dialBack: () => Promise<string | null>
 }
 
@@ -48,30 +54,33 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
   if (unreachable !== null) return { is: 'unreachable', why: unreachable }
   if ((await raiseLevelPastDownNodes(node, elastic)) !== null) return oldRelease(outdatedNodes(node.metadata, elastic))
   const outcome = await node.propose({ do: 'takeNodeId', diskId, wanted, known: withReservedId(node, known()) })
-  // The next request says why, if the reason lasts.
+  // On `wait` the node retries, and the checks above report the reason if it persists.
   if (!outcome.ok) return { is: outcome.error === 'INVALID' ? 'refused' : 'wait', why: outcome.message }
   const nodeId = outcome.value as NodeId
   const nodes = known().filter(other => other.nodeId !== nodeId)
   return { is: 'admitted', clusterId, nodeId, nodes, storeUrl: node.metadata.storeUrl }
 }
 
-/** A machine that comes back with an empty disk keeps its id. `anyNode` where no node that is away had this address. */
+/**
+ * Finds the id of an absent node with the same address, so that a machine that returns with an empty disk keeps its id.
+ * Returns `anyNode` if there is none.
+ */
 function formerNodeAt({ metadata, connectedPeers, peer }: Node, { address, diskId }: JoinRequest): NodeId {
   const running = [peer, ...connectedPeers].map(({ nodeId }) => nodeId)
   const records = [...metadata.peers]
-  // A join that is repeated gets the same id.
+  // This disk has joined before, and `takeNodeId` gives a repeated join the same id.
   if (records.some(([, record]) => record.diskId === diskId)) return anyNode
   const isThere = ([nodeId, { host, port }]: (typeof records)[number]) =>
     host === address?.host && port === address.port && metadata.nodes.has(nodeId) && !running.includes(nodeId)
   return records.find(isThere)?.[0] ?? anyNode
 }
 
-/** Other nodes may be joining at the same time, each with the next id. */
+/** The headroom below the reserved id, because other nodes may be joining concurrently, each taking the next id. */
 const joiningMax = 100
 
 /**
- * A new id is above all known ones, so naming `sharedBrokerId` skips it. The command itself cannot do that: every release must apply it
- * with the same result.
+ * Prevents a new node from getting `sharedBrokerId`: a new id is above all known ones, so listing that id as known
+ * skips it. The command itself cannot do this, because every release must apply it with the same result.
  */
 function withReservedId({ metadata }: Node, known: readonly PeerAddress[]): readonly PeerAddress[] {
   const used = [...metadata.nodes.keys(), ...metadata.removedNodes.keys(), ...metadata.peers.keys()]
@@ -79,7 +88,7 @@ function withReservedId({ metadata }: Node, known: readonly PeerAddress[]): read
   return gap > 0 && gap <= joiningMax ? [...known, { nodeId: sharedBrokerId, host: '', port: 0 }] : known
 }
 
-/** A node that has just died counts as up until its lease is over. */
+/** A node that has just died counts as up until its lease expires, so its replacement is told to wait. */
 function idInUse(node: Node, nodeId: NodeId): JoinResponse {
   const isRunning = [node.peer, ...node.connectedPeers].some(peer => peer.nodeId === nodeId)
   return isRunning ? runningNode(nodeId) : { is: 'wait', why: `node ${nodeId} still counts as up` }

@@ -1,9 +1,11 @@
 /**
- * How a node with an empty data directory and `--join` gets its identity. It never founds a cluster.
+ * Obtains the identity of a node that starts with an empty data directory and `--join`. Such a node never founds a
+ * cluster.
  *
- *     save a disk id ──► ask until admitted ──► save the other nodes ──► save the identity
+ *     save a disk id ──► request until admitted ──► save the other nodes ──► save the identity
  *
- * The cluster gives a disk the same id however often it asks, so a join that is cut off at any step is simply repeated.
+ * The cluster always gives the same disk the same node id, so a join that is interrupted at any step is simply
+ * repeated.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -16,21 +18,24 @@ import type { Random } from '../../io/random.ts'
 import type { Admitted, JoinResponse } from '../../wire/peer-join.ts'
 import { loadPeersFile, savePeersFile } from './known-nodes.ts'
 
-/** `silent`: no node of a cluster has responded at that address. */
+/** `silent` means that no cluster node responded at that address. */
 export type ContactResponse = JoinResponse | { readonly is: 'silent'; readonly why: string }
 
 export interface Asking {
   readonly clock: Clock
-  /** One for each address of `--join`; none rejects. */
+  /** One function for each address of `--join`. None of them rejects. */
   readonly contacts: readonly (() => Promise<ContactResponse>)[]
-  /** At each change: what the node waits for. */
+  /** Called with the reason for waiting, each time that it changes. */
   readonly onWait: (until: string) => void
   readonly isStopped: () => boolean
 }
 
 const restMsMin = 50
 const restMsMax = 1_000
-/** The name of a new machine may take a moment to resolve. */
+/**
+ * How long the cluster may fail to reach this node before the join fails. A new machine's name may take a moment to
+ * resolve.
+ */
 const unreachableMsMax = 3_000
 
 export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId> {
@@ -41,7 +46,7 @@ export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId>
   return diskId
 }
 
-/** Null when the node was stopped first. Rejects with `CONFIG` when it is refused. */
+/** Returns null if the node is stopped first. Rejects with `CONFIG` if the cluster refuses the node. */
 export async function untilAdmitted({ clock, contacts, onWait, isStopped }: Asking): Promise<Admitted | null> {
   let said = ''
   let unreachableSinceMs: number | null = null
@@ -54,7 +59,8 @@ export async function untilAdmitted({ clock, contacts, onWait, isStopped }: Aski
       responses.push(response)
     }
     const first = (is: ContactResponse['is']) => responses.find(response => response.is === is)
-    // One of several addresses may belong to another cluster by now: its refusal counts only if no node asks for patience.
+    // One of several addresses may belong to another cluster by now, so a refusal counts only if no other node responds
+    // with `wait` or `unreachable`.
     const decisive = first('wait') ?? first('unreachable') ?? first('refused')
     const nowMs = clock.monotonicMs()
     unreachableSinceMs = decisive?.is === 'unreachable' ? (unreachableSinceMs ?? nowMs) : null

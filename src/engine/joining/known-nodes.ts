@@ -1,7 +1,7 @@
 /**
- * The other nodes and their addresses, as this node last knew them (docs/formats/identity.md). They follow the metadata from feature
- * level 10 on, and are kept in a file of their own: a starting node needs them before it has applied any metadata, and the nodes that
- * its settings name may be long gone.
+ * The other nodes and their addresses, as this node last knew them (docs/formats/identity.md). From feature level 10 on
+ * they follow the metadata. They are kept in a separate file because a starting node needs them before it has applied
+ * any metadata, and the nodes in its settings may be long gone.
  */
 import { isDiskFull } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
@@ -23,16 +23,16 @@ const peersTable = message({
   name: 'Peers',
   ...onDisk,
   versions: [0, 0],
-  /** `joiningAs`: the disk id under which a node without an identity asks for a node id. */
+  /** `joiningAs` is the disk id with which a node without an identity requests a node id. */
   body: { joiningAs: diskId, nodes: array(peerAddress) },
 })
 
 export const loadPeersFile = (disk: Disk) => loadWhole(disk, path, peersTable)
 
-/** Null where the node has never known more than its settings say. */
+/** Returns null if the node has never learned of nodes beyond those in its settings. */
 export async function loadKnownNodes(disk: Disk, identity: NodeIdentity): Promise<readonly PeerAddress[] | null> {
   const saved = await loadPeersFile(disk)
-  // A join that was given up may have left the file before this directory became a founder's.
+  // Ignore a file that an abandoned join left behind before this directory founded its own cluster.
   return saved !== null && [noDisk, identity.diskId].includes(saved.joiningAs) ? saved.nodes : null
 }
 
@@ -42,11 +42,11 @@ export function savePeersFile(disk: Disk, nodes: readonly PeerAddress[], joining
 
 export interface KnownNodesParts {
   readonly disk: Disk
-  /** This node, by its settings. */
+  /** This node's address, from its settings. */
   readonly self: PeerAddress
-  /** The other nodes of `--peers`. */
+  /** The other nodes listed in `--peers`. */
   readonly founders: readonly PeerAddress[]
-  /** The other nodes at the start: those of the file, or else the founders. */
+  /** The other nodes at startup: those in the file, or else the founders. */
   readonly atStart: readonly PeerAddress[]
   readonly onChange: (others: readonly PeerAddress[]) => void
   readonly onFailure: (error: unknown) => void
@@ -59,7 +59,7 @@ const publishMs = 10_000
 export class KnownNodes {
   readonly #parts: KnownNodesParts
   #others: readonly PeerAddress[]
-  /** What `others` was made of; null before the metadata was followed. */
+  /** The metadata from which `#others` was last derived; null before the first `follow`. */
   #seen: readonly unknown[] | null = null
   #isUnsaved = false
   #saving: Promise<void> | null = null
@@ -70,15 +70,16 @@ export class KnownNodes {
     this.#others = parts.atStart
   }
 
-  /** This node among them. */
+  /** All nodes, including this one. */
   get all(): readonly PeerAddress[] {
     return [this.#parts.self, ...this.#others]
   }
 
-  /** To be called whenever the metadata has changed. */
+  /** Call whenever the metadata has changed. */
   follow(node: Member): void {
     const { metadata, peer } = node
-    // Metadata from before this start may be older than the file, and a backup's has the addresses of the original cluster.
+    // Ignore metadata from before this start: it may be older than the file, and a backup's metadata has the addresses
+    // of the original cluster.
     const isCurrent = metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation && !node.awaitsNewLife
     if (!isCurrent || metadata.featureLevel < elastic) return
     this.#publish(node)
@@ -92,12 +93,12 @@ export class KnownNodes {
     if (this.#isUnsaved) this.#saving ??= this.#save()
   }
 
-  /** Resolves when no write is under way. */
+  /** Resolves when no write of the file is in progress. */
   async settled(): Promise<void> {
     await this.#saving
   }
 
-  /** Nearly all changes of the metadata are of partitions. */
+  /** A cheap check for changes to the nodes, because nearly all metadata changes concern only partitions. */
   #hasNews({ nodes, removedNodes, peers }: Metadata): boolean {
     const before = this.#seen
     this.#seen = [nodes.size, removedNodes.size, ...peers.values()]
@@ -124,7 +125,7 @@ export class KnownNodes {
     const { incarnation } = node.peer
     node.request({ do: 'setPeerAddress', nodeId, incarnation, host, port }, publishMs, result => {
       this.#isPublishing = false
-      // After any other outcome the next change of the metadata asks again, if that is needed.
+      // After any other outcome, the next metadata change repeats the request if necessary.
       if (result === 'TIMED_OUT') this.follow(node)
     })
   }
@@ -137,7 +138,7 @@ export class KnownNodes {
       }
     } catch (error) {
       this.#isUnsaved = true
-      // The old file is still there, and the next change of the metadata tries again.
+      // A full disk is not fatal: the old file is still there, and the next metadata change retries.
       if (!isDiskFull(error)) this.#parts.onFailure(error)
     }
     this.#saving = null

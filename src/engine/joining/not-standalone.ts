@@ -1,4 +1,7 @@
-/** A member of a cluster that is started without its cluster options has no inter-node port, and would wait for a majority for ever. */
+/**
+ * Refuses to start a cluster node without its cluster options. It would have no inter-node port, and would wait for a
+ * quorum forever.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../cluster/identity.ts'
 import type { Disk } from '../../io/disk.ts'

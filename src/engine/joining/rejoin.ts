@@ -1,7 +1,7 @@
 /**
- * A data directory that the cluster refuses becomes a new disk, and keeps its files (docs/internals/decisions/0074-a-refused-disk-rejoins.md).
- * No vote, acknowledgement or replica of the old disk counts for the new one. Its first start offers the cluster what only it has
- * (`recovery/take-back.ts`).
+ * Gives a data directory that the cluster refuses a new disk id, and keeps its files
+ * (docs/internals/decisions/0074-a-refused-disk-rejoins.md). No vote, acknowledgement or replica of the old disk counts
+ * for the new one. At its first start the node offers the cluster the data that only it has (`recovery/take-back.ts`).
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -30,7 +30,7 @@ export async function rejoin(
   nodeId: NodeId = identity.nodeId,
 ): Promise<NodeIdentity> {
   const known = await loadKnownNodes(disk, identity)
-  // The file may name the old disk, and would be ignored then.
+  // Rewrite the peers file, because it may name the old disk id and would then be ignored.
   if (known !== null) await savePeersFile(disk, known)
   const { confirmed, attempted, takesBack, hasLostState } = identity
   return saveIdentity(disk, {
@@ -49,23 +49,30 @@ export async function rejoin(
   })
 }
 
-/** No other node has more. A rejoin that the cluster has not accepted is undone, as no disk would be left to accept it. */
+/**
+ * Treats the directory as a backup, because no other node has newer state. A rejoin that the cluster has not accepted
+ * is undone, since no disk would be left to accept it.
+ */
 export function goOnAsBackup(disk: Disk, identity: NodeIdentity): Promise<NodeIdentity> {
   const diskId = isRejoining(identity) ? journalDiskOf(identity) : identity.diskId
   return saveIdentity(disk, { ...identity, ...ofOlderState, diskId, hasLostState: false, takesBack: -1 })
 }
 
-/** Lets `tidelog rejoin` change the directory, and returns the error with that advice. A stateless node needs nothing of its directory. */
+/**
+ * Records the refusal on disk, which allows `tidelog rejoin` to change the directory, and returns an error that advises
+ * it. A stateless node records nothing, because it does not need its directory.
+ */
 export async function noteRefusal(disk: NodeDisk | null, identity: NodeIdentity, refusal: RefusedDisk): Promise<Error> {
   const isStateless = identity.statelessEra !== notStateless
-  // If the disk fails, that is reported by itself.
+  // A disk failure is reported separately.
   if (!isStateless) await disk?.noteRefusal(refusal).catch(() => {})
   return new TidelogError('CONFIG', `${refusal.message}. ${isStateless ? statelessAdvice : rejoinAdvice}`)
 }
 
 /**
- * What a node does that has lost state, when an operator has accepted that. `answers`: of the other nodes that it knows; null for one that
- * is silent or empty. One intact node knows more than this one. Where none is, the directories are like backups of different times.
+ * Decides how a node that has lost state continues, after an operator has accepted the loss. `answers` has the
+ * responses of the other known nodes, with null for one that is unreachable or empty. Any intact node knows more than
+ * this one, so this one rejoins. If no node is intact, the directories are treated as backups from different times.
  */
 export function afterLostState(
   answers: readonly (Pick<NodeFacts, 'hasLostState'> | null)[],

@@ -1,8 +1,11 @@
 /**
- * The way of a batch into its partition. Where the topic has rules for records (`record-validation.ts`) it is looked into first;
- * batches behind it keep their order. One that cannot be taken at once (the writer is busy, there is no room in memory or journal)
- * waits in order behind the others. Its request stays in flight, so its connection is soon not read any more: that slows the producer.
- * A batch is refused only when its request's time is over; one without such a time, when the queue has stood still for ten seconds.
+ * Admits batches to a partition and applies backpressure. If the topic requires record validation
+ * (`record-validation.ts`), that comes first, and later batches keep their order.
+ *
+ * A batch that cannot be appended immediately, because the writer is busy or memory or the journal is full, waits in a
+ * queue. Its request stays in flight, so the broker soon stops reading from that connection, which slows the producer.
+ * A waiting batch is refused only when its request times out. A batch without a deadline is refused when the queue has
+ * made no progress for ten seconds.
  */
 import type { LeaderEpoch } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -24,24 +27,24 @@ import {
   unlooked,
 } from './record-validation.ts'
 
-/** Memory and journal, as far as a batch needs them. */
+/** The capacity of the log cache and the journal. */
 export interface Room {
   hasRoom(bytes: number): boolean
   readonly isDiskFull: boolean
-  /** Calls back when there may be room again. */
+  /** Calls `waiter` when capacity may be available again. */
   onRoom(waiter: () => void): () => void
 }
 
 export interface AdmissionParts {
   readonly clock: Clock
   readonly compute: Compute
-  /** The node's, of all its partitions. */
+  /** The decompression limit, shared by all partitions of the node. */
   readonly gate: LookGate
   readonly settings: () => TopicSettings
   readonly room: Room
-  /** Null where another node leads: what is refused here comes again there. */
+  /** This node's leader epoch. Null if another node leads, in which case a refused batch is retried there. */
   readonly ownEpoch: () => LeaderEpoch | null
-  /** Whether the partition takes this batch now. If not, it is asked again when `room` calls back. */
+  /** Whether the partition accepts this batch now. If not, this is called again when `room` signals capacity. */
   readonly isOpenFor: (batch: Batch) => boolean
   readonly take: (batch: Batch, acks: Acks, resolve: Resolve) => void
   /** An invariant is broken; the process must stop. */
@@ -57,24 +60,33 @@ interface Waiting {
   readonly resolve: Resolve
 }
 
-/** How long batches without a time of their own wait while none is taken. Volumes stand still for seconds now and then. */
+/**
+ * How long batches without a deadline wait while the queue makes no progress. Storage volumes occasionally stall for
+ * seconds.
+ */
 const waitMsMax = 10_000
-/** So often it is seen who has waited long enough, and whether there is room that nobody told of. Before its request is answered a batch is refused. */
+/**
+ * The interval at which waiting batches are checked for timeouts, and for capacity that was not signalled. A batch is
+ * refused this long before its deadline, so that the refusal precedes the request's timeout response.
+ */
 const lookMs = 250
-/** Batches that wait for one that is looked into. Those of Kafka requests are bounded by the request budget instead. */
+/**
+ * The limit on the bytes that are queued for validation. Batches of Kafka requests are bounded by the request budget
+ * instead.
+ */
 const looksBytesMax = 32 << 20
 
 export class Admission {
   readonly #parts: AdmissionParts
   readonly #missed = new MissedBatches()
-  /** Batches that are looked into before they are taken, and those behind them. */
+  /** Batches that are being validated, and those queued behind them. */
   readonly #looks = new InOrder<Looked>()
   #waiting: Waiting[] = []
   /** When a waiting batch was last taken. */
   #movedMs = Number.NEGATIVE_INFINITY
   #waitTimer: Timer | null = null
   #stopListening: (() => void) | null = null
-  /** What everybody is told from now on. */
+  /** Once set, the error for all further batches. */
   #end: Refused | null = null
 
   constructor(parts: AdmissionParts) {
@@ -87,13 +99,19 @@ export class Admission {
     else this.#lookFirst(batch, acks, resolve)
   }
 
-  /** Whether a batch comes after one of its producer that was refused. Matters where the log does not know the producer. */
+  /**
+   * Whether a batch follows a refused batch of the same producer. This matters if the log has no state for that
+   * producer.
+   */
   isAfterMissed(header: BatchHeader): boolean {
     const at = this.#missed.isEmpty ? null : this.#moment()
     return at !== null && this.#missed.isAfterMissed(header, at)
   }
 
-  /** Notes a batch that is refused and will be sent again, so that later ones do not take its place. Returns the refusal. */
+  /**
+   * Records that a batch was refused and will be retried, so that later batches do not overtake it. Returns the
+   * refusal.
+   */
   miss({ header, place }: Batch, refusal: Refused): Refused {
     const at = this.#moment()
     if (at !== null) this.#missed.note(header, at)
@@ -101,7 +119,7 @@ export class Admission {
     return refusal
   }
 
-  /** Another node leads, or has led. */
+  /** Call when the partition's leader or leader epoch has changed. */
   leaderChanged(): void {
     this.#missed.follow(this.#parts.ownEpoch())
   }
@@ -111,7 +129,7 @@ export class Admission {
     return leaderEpoch === null ? null : { leaderEpoch, nowMs: this.#parts.clock.monotonicMs() }
   }
 
-  /** Takes waiting batches as far as there is room for them. */
+  /** Appends waiting batches while there is capacity. */
   drain(): void {
     const { room, clock } = this.#parts
     while (this.#waiting.length > 0 && this.#end === null) {
@@ -138,7 +156,7 @@ export class Admission {
     this.#stopListening = null
   }
 
-  /** Everything that waits is answered with this. `forGood`: so is whatever comes later. */
+  /** Fails all waiting batches with `refusal`. With `forGood`, all later batches fail too. */
   refuseAll(refusal: Refused, forGood: boolean): void {
     if (forGood) {
       this.#end = refusal
@@ -149,7 +167,10 @@ export class Admission {
     this.#refuseWaiting(() => refusal)
   }
 
-  /** Batches behind one that is being looked into wait for it, whether they are looked into themselves or not. */
+  /**
+   * Queues a batch for validation. Batches behind one that is being validated wait for it, even if they need no
+   * validation themselves.
+   */
   #lookFirst(batch: Batch, acks: Acks, resolve: Resolve): void {
     const bytes = batch.bytes.length
     const hasRoom =
@@ -174,7 +195,8 @@ export class Admission {
     const looking = gate.pass(
       batch.bytes.length,
       async () => this.#end ?? look(batch, this.#parts.settings(), clock.nowMs(), compute),
-      // One that can be stored without the check does not hold its producer up.
+      // Wait until the deadline only if validation is mandatory. A batch that can be stored without it should not delay
+      // its producer.
       mustBeReadWhole(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - lookMs : null,
     )
     return looking.then(
@@ -186,7 +208,7 @@ export class Admission {
     )
   }
 
-  /** A batch whose contents are as the topic wants them. */
+  /** Appends or queues a batch that has passed validation. */
   #admit(batch: Batch, acks: Acks, resolve: Resolve): void {
     const refusal = batch.place?.refusal ?? null
     if (refusal !== null) {
@@ -228,7 +250,7 @@ export class Admission {
     return room.hasRoom(bytes.length) ? slowReplicas : slowDisk
   }
 
-  /** In their order, so that a refusal reaches the batches behind it. */
+  /** Refuses batches in queue order, so that a refusal also applies to the batches behind it. */
   #refuseWaiting(why: (waiting: Waiting) => Refused | null): void {
     for (const waiting of this.#waiting.splice(0)) {
       const refusal = why(waiting)

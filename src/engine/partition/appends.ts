@@ -50,7 +50,10 @@ export class PartitionAppends {
     })
   }
 
-  /** The log has room again, or the writer may have. Never called inside a step of the core, whose state lacks the events that wait. */
+  /**
+   * Calls `waiter` when the log or the writer may have capacity again. The call is deferred, because inside a step the
+   * core's state does not yet reflect its queued events.
+   */
   #onRoom(waiter: () => void): () => void {
     let isDue = false
     const wake = () => {
@@ -69,20 +72,20 @@ export class PartitionAppends {
     }
   }
 
-  /** All stored partitions of a node share the window of its journal. */
+  /** All diskless partitions of a node share its journal's limit on unacknowledged bytes. */
   #admittanceOf({ bytes }: Batch): Admittance {
     const journal = this.#state.last?.journal
     if (journal === undefined || !this.#state.isReady) return 'take'
     return this.#state.parts.diskless?.admits(journal, bytes.length) ?? 'refuse'
   }
 
-  /** Another node leads, or has led. */
+  /** Call when the partition's leader or leader epoch has changed. */
   leaderChanged(): void {
     this.#admission.leaderChanged()
     if (!this.#state.isReady) this.#admission.refuseAll(this.#unwritten(notLeader), false)
   }
 
-  /** The topic has other settings: waiting batches are checked again. */
+  /** Call when the topic's settings have changed. Waiting batches are checked again. */
   settingsChanged(): void {
     this.#rolls.rollIfFull()
     this.#admission.drain()
@@ -117,7 +120,10 @@ export class PartitionAppends {
     return minInsyncReplicas <= Math.min(wanted, members.all) ? this.#unwritten(refusal) : refusal
   }
 
-  /** Marks the refusal of a batch that is not in the log if its cause should pass. Replicas whose nodes are all connected are only slow. */
+  /**
+   * Sets `mayResend` on the refusal of an unwritten batch if the cause is transient. Too few replicas count as
+   * transient if all nodes are connected, because the replicas are then only slow.
+   */
   #unwritten(refusal: Refused): Refused {
     const { error } = refusal
     const isSlow = refusal === slowReplicas || (error === 'NOT_ENOUGH_REPLICAS' && this.#state.node.hasAllPeers)
@@ -128,7 +134,7 @@ export class PartitionAppends {
     const { node, clock } = this.#state.parts
     const { producerId, producerEpoch } = batch.header
     if (this.#admission.isAfterMissed(batch.header)) {
-      // Where the core knows the producer, it finds gaps by itself.
+      // If the core has state for the producer, it detects sequence gaps itself.
       const isKnown = node.chain !== null && producerOf(node.chain, this.#state.id, producerId)?.epoch === producerEpoch
       if (!isKnown) {
         resolve(behindGap)
@@ -144,7 +150,7 @@ export class PartitionAppends {
     const { recordCount, lastOffsetDelta, crc, maxTimestamp, baseSequence } = header
     const bytes = batch.bytes.length
     const transaction = batch.transaction ?? transactionPart(header, batch.bytes)
-    // A transaction's next step waits for its batches.
+    // A transactional batch is never delayed, because the transaction's next step waits for it.
     const mayWait = batch.place?.order.mayWait === true && transaction === null
     const payload = new NewPayload(header, batch.bytes, mayWait)
     const base = acks === 0 ? this.#state.logEndOffset : (0 as Offset)
@@ -171,12 +177,16 @@ export class PartitionAppends {
     this.#state.log.store.appended.records += recordCount
     this.#state.log.store.appended.bytes += bytes
     if (acks !== 0) return
-    // Nobody will say what became of it.
+    // With acks=0 the append succeeds now and the request's memory is reused, so pin the bytes until the core has
+    // written them.
     payload.keep()
     resolve(this.#accepted(base, appendTimeMs))
   }
 
-  /** Gives the batch this broker's time where the topic asks for it. These fields are under its checksum. */
+  /**
+   * Stamps the batch with the broker's time if the topic uses LogAppendTime. The changed fields are covered by the
+   * batch's checksum.
+   */
   #timed({ header, bytes }: Batch): { header: BatchHeader; appendTimeMs: number } {
     if (this.#state.parts.settings().timestampType !== 'LogAppendTime') return { header, appendTimeMs: -1 }
     const now = this.#rolls.appendedAtMs
@@ -217,7 +227,7 @@ const sentences: Readonly<Partial<Record<string, string>>> = {
   UNKNOWN_TOPIC_OR_PARTITION: gone.message,
 }
 
-/** What is wrong with the batch itself, or with its producer; after any other error it is sent again. */
+/** Errors caused by the batch itself or its producer. After any other error the producer retries the batch. */
 const faultsOfProducers: ReadonlySet<ProduceError> = new Set([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'INVALID_PRODUCER_EPOCH',

@@ -1,6 +1,7 @@
 /**
- * How many batches of a node are unfolded at a time, over all its partitions. What is unfolded may be a thousand times what was
- * sent, so that the number bounds memory; the others wait here, in order, for a time. Then their producers are told to try again.
+ * Limits how many batches a node decompresses at a time, over all its partitions. A batch may expand a thousandfold, so
+ * this count bounds memory. Other batches wait in order for a limited time, after which their producers get a retriable
+ * error.
  */
 
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -8,12 +9,12 @@ import type { Clock, Timer } from '../../io/clock.ts'
 
 export interface LookLimits {
   readonly atOnceMax: number
-  /** Of the batches that wait or are looked into, as they were sent. */
+  /** The limit on the compressed size of the batches that are waiting or being validated. */
   readonly bytesMax: number
   readonly waitMsMax: number
 }
 
-/** One is unfolded while the one before is packed again. */
+/** Two at a time, so that one batch is decompressed while the previous one is compressed again. */
 export const defaultLookLimits: LookLimits = { atOnceMax: 2, bytesMax: 64 << 20, waitMsMax: 5000 }
 
 interface Waiting {
@@ -37,11 +38,11 @@ export class LookGate {
   }
 
   /**
-   * What the task comes to once it is its turn; null when that did not come. `untilMs`: a batch whose memory is bounded elsewhere
-   * waits until then, whatever the limits say.
+   * Runs `task` once a slot is free and returns its result, or null if no slot became free in time. With `untilMs`, for
+   * a batch whose memory the request budget already bounds, the task waits until then regardless of the limits.
    */
   async pass<T>(bytes: number, task: () => Promise<T>, untilMs: number | null = null): Promise<T | null> {
-    // One that is too large by itself still goes, alone.
+    // A batch that alone exceeds the limit is still accepted if no other is here.
     if (untilMs === null && this.#bytes > 0 && this.#bytes + bytes > withinBudget('ceiling', this.#limits.bytesMax))
       return null
     this.#bytes += bytes
@@ -58,13 +59,13 @@ export class LookGate {
     }
   }
 
-  /** Nobody's turn comes any more. */
+  /** Fails all waiting tasks. */
   close(): void {
     this.#disarm()
     for (const { giveUp } of this.#waiting.splice(0)) giveUp()
   }
 
-  /** Whether it came. */
+  /** Waits for a free slot. Resolves with false on a timeout. */
   #turn(untilMs: number | null): Promise<boolean> {
     if (this.#underway < this.#limits.atOnceMax) {
       this.#underway++
@@ -91,7 +92,7 @@ export class LookGate {
     this.#timerUntil = Number.POSITIVE_INFINITY
   }
 
-  /** The timer is set for the earliest end of a wait. */
+  /** Sets the timer for the earliest deadline of a waiting task. */
   #arm(until: number): void {
     if (until >= this.#timerUntil) return
     this.#disarm()

@@ -8,7 +8,7 @@ import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
 import type { SegmentTimes } from './segment-times.ts'
 import type { PartitionState } from './state.ts'
 
-/** Without segments below the log start, which are about to be deleted: Kafka does not count them either. */
+/** Excludes segments below the log start offset, which are about to be deleted. Kafka does not count them either. */
 export function storedBytesOf(state: PartitionState): number {
   let bytes = 0
   for (const segment of state.log.copies) {

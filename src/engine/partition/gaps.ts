@@ -1,17 +1,20 @@
-/** Reads where an operator has given records up (`broker/internal/give-up.ts`): a reader goes on behind them, as behind records that were compacted away. */
+/**
+ * Reads across gaps, where an operator has given up lost records (`broker/internal/give-up.ts`). A consumer continues
+ * after the gap, as it does after records removed by compaction.
+ */
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { archivedEnd, isGivenUp, type Partition, type Segment } from '../../chain/segment.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 
-/** A batch counts its offsets in 32 bits. */
+/** A batch's offset delta is an int32. */
 const batchOffsetsMax = 0x7fff_ffff
 
-/** What the object store has of a segment is no part of its gap. */
+/** The part of a segment that the object store has is not in the gap. */
 export const isInGap = (segment: Segment, offset: Offset) => isGivenUp(segment) && offset >= archivedEnd(segment)
 
-/** Where the gap ends that `segment` is part of. */
+/** The end offset of the gap that `segment` is part of. */
 function endOfGap({ chain }: Partition, segment: Segment): Offset {
   let end = segment.end as Offset
   for (let at = chain.indexOf(segment) + 1; at < chain.length && isInGap(chain[at] as Segment, end); at++) {
@@ -21,8 +24,9 @@ function endOfGap({ chain }: Partition, segment: Segment): Offset {
 }
 
 /**
- * The first records behind the gap, since some clients stand still when all that they get is empty. Where there are none yet, an empty batch
- * moves the reader to the gap's end: it would else never come to the end of the log.
+ * Returns the first records after the gap, because some clients stall if a fetch returns only empty batches. If there
+ * are none yet, returns an empty batch that moves the consumer to the gap's end; otherwise it would never reach the end
+ * of the log.
  */
 export async function readBehindGap(
   { record, segment }: { readonly record: Partition; readonly segment: Segment },

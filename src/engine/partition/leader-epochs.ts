@@ -1,6 +1,6 @@
 /**
- * Which leader epoch wrote which offsets of a partition. The chain of segments remembers it: a segment has one epoch, and one
- * that takes over begins with a segment of its own. What retention or a client has deleted is forgotten with its segments.
+ * Maps leader epochs to a partition's offsets. The segment chain records this: a segment has one leader epoch, and a
+ * new leader starts a new segment. The epochs of segments deleted by retention or a client are forgotten.
  */
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import type { Segment } from '../../chain/segment.ts'
@@ -8,12 +8,12 @@ import type { EpochEnd } from '../api/storage.ts'
 
 interface Stretch {
   readonly base: Offset
-  /** Null for the open one. */
+  /** Null for the open segment. */
   readonly end: Offset | null
   readonly leaderEpoch: LeaderEpoch
 }
 
-/** A partition's log: its segments in order, and what is left of them. */
+/** A partition's segments in order, and its retained offset range. */
 export interface EpochLog {
   readonly segments: readonly Stretch[]
   readonly logStartOffset: Offset
@@ -21,8 +21,9 @@ export interface EpochLog {
 }
 
 /**
- * Kafka's OffsetForLeaderEpoch: the newest epoch at or below the one asked for, and where the next one begins. An epoch older
- * than all that is left ends where the oldest begins; one that has not been yet is unknown, and is answered with -1.
+ * Implements Kafka's OffsetForLeaderEpoch: the newest epoch at or below the requested one, and the offset at which the
+ * next epoch begins. An epoch older than all retained ones ends where the oldest begins. A future epoch is unknown and
+ * gives -1.
  */
 export function endOfEpoch(log: EpochLog, epoch: number): EpochEnd {
   const left = leftOf(log)
@@ -33,15 +34,19 @@ export function endOfEpoch(log: EpochLog, epoch: number): EpochEnd {
   return { epoch: newest?.leaderEpoch ?? epoch, endOffset }
 }
 
-/** The epoch of the record at an offset, at the log's end of the one that comes next; -1 outside the log. */
+/**
+ * The leader epoch of the record at an offset. At the log end offset, the epoch that the next record will get; -1
+ * outside the log.
+ */
 export function epochOf(log: EpochLog, offset: Offset): LeaderEpoch | -1 {
   if (offset < log.logStartOffset || offset > log.nextOffset) return -1
   return leftOf(log).findLast(({ base }) => base <= offset)?.leaderEpoch ?? -1
 }
 
 /**
- * Whether a leader may have been replaced without its knowledge within `windowMs` before now. One that hands over seals its segment and
- * opens the next in one step. An empty segment leaves only a gap in the write epochs, so its end counts as a takeover.
+ * Whether a leader may have been replaced without its knowledge within the last `windowMs`. A leader that hands over
+ * voluntarily seals its segment and opens the next in one step. An empty segment leaves only a gap in the write epochs,
+ * so its end counts as a takeover.
  */
 export function hasRecentTakeover(
   chain: readonly Pick<Segment, 'leaderEpoch' | 'writeEpoch' | 'sealReason' | 'createdAtMs'>[],
@@ -57,7 +62,7 @@ export function hasRecentTakeover(
   return false
 }
 
-/** Deleted segments stay for a while, for the readers that still have them. */
+/** The retained segments. Deleted ones stay in the list for a while, for reads that still use them. */
 function leftOf({ segments, logStartOffset }: EpochLog): readonly Stretch[] {
   return segments.filter(({ end }) => end === null || end > logStartOffset)
 }

@@ -1,6 +1,6 @@
 /**
- * Look-ups by time in one partition, wherever its segments lie. If a replica turns out to be corrupt while it is searched, the lookup
- * begins again.
+ * Timestamp lookups in one partition, whether its segments are on this disk, on other nodes or in the object store. If
+ * a replica turns out to be corrupt during the search, the lookup restarts.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -23,7 +23,7 @@ import {
   type SegmentElsewhere,
 } from './time-lookup.ts'
 
-/** Of a look-up that meets copies which are given up meanwhile. */
+/** The maximum number of attempts for a lookup whose replicas are deleted or found corrupt meanwhile. */
 const looksMax = 10
 
 export class PartitionLookUps {
@@ -112,7 +112,10 @@ export interface ElsewhereAsked {
   readonly isAvoided: (segment: SegmentId) => boolean
 }
 
-/** The segments of which this node has no complete and valid replica: the object store is asked, or other nodes. */
+/**
+ * The segments of which this node has no complete and valid replica. They are searched in the object store or on other
+ * nodes.
+ */
 function segmentsElsewhere(id: PartitionId, record: PartitionRecord, asked: ElsewhereAsked): SegmentElsewhere[] {
   const { node, others, archived, lookUp, isAvoided } = asked
   return record.chain.flatMap((segment, i) => {

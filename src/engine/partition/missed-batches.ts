@@ -1,7 +1,8 @@
 /**
- * Batches of idempotent producers that were refused, and come again. A partition that knows a producer finds a gap by its sequence; one
- * that does not takes any sequence as a beginning, and would take the second of two pipelined batches when there were too few replicas, or
- * too little room, for the first. Its retry would then be out of order, or pass for a duplicate and be lost.
+ * Remembers refused batches of idempotent producers until they are retried. A partition with state for a producer
+ * detects a sequence gap itself. A partition without that state accepts any first sequence number. It would accept the
+ * second of two pipelined batches after refusing the first for lack of replicas or capacity. The retry of the first
+ * would then be out of order, or be mistaken for a duplicate and lost.
  */
 import type { LeaderEpoch } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
@@ -13,13 +14,16 @@ interface Missed extends Moment {
   readonly sequence: number
 }
 
-/** When others have led since, they may have the batch, and the partition knows its producer. */
+/**
+ * When a batch was refused. The leader epoch matters because another leader may have appended the batch since, and the
+ * partition then has state for its producer.
+ */
 export interface Moment {
   readonly leaderEpoch: LeaderEpoch
   readonly nowMs: number
 }
 
-/** How long the retry of a refused batch is waited for. */
+/** How long a refused batch is remembered while waiting for its retry. */
 const rememberedMs = 60_000
 /** Producers remembered per partition; beyond it the oldest is forgotten. */
 const producersMax = 1000
@@ -31,7 +35,7 @@ export class MissedBatches {
     return this.#missed.size === 0
   }
 
-  /** Lets go of what was refused in other terms. Null: another node leads. */
+  /** Forgets the batches that were refused in other leader epochs. Pass null if another node leads. */
   follow(leaderEpoch: LeaderEpoch | null): void {
     for (let one = this.#missed.oldest; one !== undefined; one = this.#missed.oldest) {
       const [producerId, missed] = one
@@ -40,7 +44,10 @@ export class MissedBatches {
     }
   }
 
-  /** A batch was refused, and is not in the log. Markers and what coordinators write have no sequence. */
+  /**
+   * Records a batch that was refused and is not in the log. Markers and coordinators' writes have no sequence number
+   * and are ignored.
+   */
   note({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): void {
     if (producerId < 0 || baseSequence < 0) return
     const known = this.#missed.get(producerId)
@@ -49,7 +56,7 @@ export class MissedBatches {
     this.#missed.set(producerId, { epoch: producerEpoch, sequence: baseSequence, ...at })
   }
 
-  /** Whether a batch comes after one that is still missing. The missing one itself is forgotten when it comes. */
+  /** Whether a batch follows one that is still missing. The missing batch is forgotten when its retry arrives. */
   isAfterMissed({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): boolean {
     const missed = baseSequence < 0 ? undefined : this.#missed.get(producerId)
     if (missed === undefined) return false

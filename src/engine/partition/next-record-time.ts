@@ -1,7 +1,8 @@
 /**
- * When the next record that a consumer would receive was written. Offsets without such a record are skipped: transaction markers, aborted
- * records, and what compaction or an operator removed. Most clients commit the offset after the last record that they received, so a
- * consumer that has read everything often stands before a marker.
+ * Finds the timestamp of the next record that a consumer would receive. Offsets without such a record are skipped:
+ * transaction markers, aborted records, and records that compaction or an operator removed. Most clients commit the
+ * offset after the last record that they received, so a consumer that has read everything is often positioned just
+ * before a marker.
  */
 import type { Offset } from '../../base/ids.ts'
 import { endOf } from '../../log/read.ts'
@@ -14,15 +15,18 @@ import {
 } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
 
-/** The time of a record that has not been written yet. */
+/** The result if the next record has not been written yet. */
 export const noNextRecord = Number.POSITIVE_INFINITY
 
-/** After so many batches, the time of the batch that was reached is returned: the next record is not older. */
+/**
+ * After skipping this many batches, the timestamp of the current batch is returned. The next record is not older than
+ * that.
+ */
 const skippedMax = 64
 
 export type Readable = Pick<PartitionStore, 'read' | 'highWatermark' | 'isReady' | 'mayHaveAborted' | 'abortedIn'>
 
-/** The earliest time in the record's batch; null if it cannot be read or has no time. */
+/** Returns the base timestamp of the next record's batch; null if that cannot be read or has no timestamp. */
 export async function nextRecordTime(partition: Readable, offset: Offset): Promise<number | null> {
   let from = offset
   for (let skipped = 0; from < partition.highWatermark; skipped++) {

@@ -1,6 +1,6 @@
 /**
- * Things that become ready in any order and are handed on in the order in which they came: batches of one partition, of which
- * some are looked into before they get their offsets and others are not.
+ * A queue whose items become ready in any order but are delivered in the order in which they were added. Used for a
+ * partition's batches, of which only some need validation before they get their offsets.
  */
 interface Entry<T> {
   readonly weight: number
@@ -16,12 +16,12 @@ export class InOrder<T> {
     return this.#entries.length === 0
   }
 
-  /** Of all that waits. */
+  /** The total weight of the queued items. */
   get weight(): number {
     return this.#weight
   }
 
-  /** `value` may be a promise, which does not reject; what is ready and has nobody before it is handed on at once. */
+  /** `value` may be a promise, which must not reject. A plain value is delivered immediately if the queue is empty. */
   add(weight: number, value: T | Promise<T>, handOn: (value: T) => void): void {
     if (!(value instanceof Promise) && this.isEmpty) {
       handOn(value)
@@ -39,7 +39,7 @@ export class InOrder<T> {
     }
   }
 
-  /** All that waits is handed on as this instead; what becomes ready later is dropped. */
+  /** Delivers `value` in place of every queued item. Results that arrive later are dropped. */
   end(value: T): void {
     for (const { handOn } of this.#take(this.#entries.length)) handOn(value)
   }

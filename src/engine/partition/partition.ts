@@ -44,7 +44,7 @@ export class Partition implements PartitionStore {
   readonly topicId: PartitionId['topicId']
   readonly index: number
   readonly #state: PartitionState
-  /** Each is made when it is first needed: of ten thousand partitions most are asked nothing soon after a start. */
+  /** Each helper is created on first use, because most of ten thousand partitions get no request soon after a start. */
   #madeTimes: SegmentTimes | null = null
   #madeAppends: PartitionAppends | null = null
   #madeRolls: PartitionRolls | null = null
@@ -89,7 +89,7 @@ export class Partition implements PartitionStore {
     return new PartitionRetention(this.#state, this.#times)
   }
 
-  /** One that is made after the close takes nothing: `append` refuses first. */
+  /** An instance created after the close accepts no batch, because its `append` checks for the close first. */
   get #appends(): PartitionAppends {
     this.#madeAppends ??= new PartitionAppends(this.#state, this.#rolls)
     return this.#madeAppends
@@ -105,7 +105,7 @@ export class Partition implements PartitionStore {
     return this.#madeReads
   }
 
-  // ── who has it
+  // ── leader and replicas
 
   get leader(): NodeId {
     return this.#state.leader
@@ -161,7 +161,10 @@ export class Partition implements PartitionStore {
     return readReplicasOf(this.#state, from)
   }
 
-  /** It may wait for the object store before it has a leader. */
+  /**
+   * Whether the newest segment is diskless. Such a partition may have to wait for the object store before it has a
+   * leader.
+   */
   get isStored(): boolean {
     return this.#state.last?.journal !== undefined
   }
@@ -170,7 +173,7 @@ export class Partition implements PartitionStore {
     const { traffic } = this.#state
     traffic.fromZones ??= new Map()
     const before = traffic.fromZones.get(zone)
-    // Clients choose the name, so only those of racks are kept.
+    // Clients can send any zone name, so only names that match a node's rack are tracked.
     if (before === undefined && ![...this.#state.node.metadata.nodes.values()].some(({ rack }) => rack === zone)) return
     traffic.fromZones.set(zone, (before ?? 0) + bytes)
   }
@@ -190,7 +193,7 @@ export class Partition implements PartitionStore {
     }
   }
 
-  // ── where it is
+  // ── offsets and state
 
   get logStartOffset(): Offset {
     return this.#state.logStartOffset
@@ -289,22 +292,22 @@ export class Partition implements PartitionStore {
     return this.#lookUps.findMaxTimestamp(within)
   }
 
-  // ── what changes around it
+  // ── change notifications
 
   onChange(listener: () => void): () => void {
     return this.#state.onChange(listener)
   }
 
-  /** Readers of this node may see more. */
+  /** Call when the high watermark on this node has advanced. */
   advanced(highWatermark: Offset): void {
     this.#state.log.advanceTo(highWatermark)
     this.#state.notify()
   }
 
-  /** The metadata has changed, of this partition or of the nodes. */
+  /** Call when the metadata of this partition or of the nodes has changed. */
   recordChanged(): void {
     const start = this.logStartOffset
-    // What lies below the start was committed, whether this node knows that by now or not.
+    // Everything below the log start offset was committed, even if this node has not learned that yet.
     const { highWatermark } = this
     if (highWatermark > this.#state.log.highWatermark) this.#state.log.advanceTo(highWatermark)
     if (start > this.#state.log.logStartOffset) this.#state.log.advanceStart(start)
@@ -315,12 +318,12 @@ export class Partition implements PartitionStore {
     this.#state.notify()
   }
 
-  /** The topic has other settings: what waits on the old ones looks again. */
+  /** Call when the topic's settings have changed. Waiting batches are checked again. */
   settingsChanged(): void {
     this.#madeAppends?.settingsChanged()
   }
 
-  /** No request is served any more; those that wait are answered. Does not touch what is stored. */
+  /** Stops serving requests and fails those that wait. Stored data is not touched. */
   close(): void {
     this.#state.close()
     this.#madeTimes?.close()
@@ -328,14 +331,14 @@ export class Partition implements PartitionStore {
     this.#state.notify()
   }
 
-  // ── what time asks for
+  // ── rolls and retention
 
-  /** Ends the open segment where it is and opens the next; an empty one stays. Resolves when that has come about. */
+  /** Seals the open segment now and opens the next, unless it is empty. Resolves when the roll is complete. */
   seal(): Promise<void> {
     return this.#rolls.seal()
   }
 
-  /** A roll of a segment that is old enough, and retention: the leader's to decide. Tells what that took. */
+  /** The leader's periodic check: rolls an old segment and applies retention. Returns the amount deleted, or null. */
   async tick(): Promise<Retained | null> {
     const { open, isClosed } = this.#state
     return isClosed || open === null || !this.isReady ? null : this.#retention.check(open, this.#rolls)

@@ -1,7 +1,7 @@
 /**
- * Segments that a partition's leader has no copy of: where there are more nodes than copies, each segment may lie on others. They are
- * read, and looked through for a time, at a node that has them, over the connections between nodes. What such a node answers is of its
- * own copy, whoever leads.
+ * Reads segments of which a partition's leader has no replica. That happens if the cluster has more nodes than
+ * replicas, because each segment has its own replica set. Reads and timestamp lookups go to a node that has the
+ * segment, over the connections between nodes. That node responds from its own replica, whichever node leads.
  */
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
@@ -41,7 +41,10 @@ export const readApi = peerApi(
   message({ name: 'ReadCopyResponse', ...peerTable('readCopy'), body: { errorCode: int16, records } }),
 )
 
-/** In the segment at `within`: the first record of that time or later; of a time of -1, the first of those with the highest. */
+/**
+ * Finds the first record at or after `timestampMs` in the segment that contains the offset `within`. A timestamp of -1
+ * finds the first record with the highest timestamp.
+ */
 export const findApi = peerApi(
   'FindInCopy',
   message({
@@ -58,7 +61,7 @@ export const findApi = peerApi(
 
 const range = { producerId: int64, firstOffset: int64 }
 
-/** Of the whole segment at `within`. */
+/** Returns the transactions of the whole segment that contains the offset `within`. */
 export const transactionsApi = peerApi(
   'TransactionsInCopy',
   message({
@@ -79,11 +82,11 @@ export const transactionsApi = peerApi(
   }),
 )
 
-/** Of one answer; a batch may be larger. */
+/** The size limit of one response. A single batch may exceed it. */
 const readBytesMax = 1 << 20
-/** Requests to one node that wait for their answers; beyond it another holder is asked, or the client tries again. */
+/** The maximum number of requests in flight to one node. Beyond it another replica is tried, or the client retries. */
 const underWayMax = 32
-/** One holder has so long, and all together. */
+/** The timeout for one node. `waitMsMax` is the timeout for all nodes together. */
 const holderMsMax = 2_000
 const waitMsMax = 5_000
 
@@ -142,7 +145,7 @@ export class CopiesElsewhere implements OtherCopies {
     return ended === null ? lists : { ...lists, ended: new Set(ended), hasGap }
   }
 
-  /** One after the other, those that live first; null when none of them gave anything in time. */
+  /** Tries the nodes one by one, live ones first. Returns null if none gives a useful response in time. */
   async #ask<A extends Api>(
     holders: readonly NodeId[],
     api: A,

@@ -1,6 +1,7 @@
 /**
- * Which followers may serve a partition's consumers (KIP-392). The leader knows how far each has come, and a follower knows whether it is
- * still in touch. Neither answer is needed for safety: every node serves only what it knows to be committed.
+ * Decides which followers may serve a partition's consumers (KIP-392). The leader knows how far each follower has
+ * replicated, and a follower knows whether it is still connected. Safety depends on neither check, because every node
+ * serves only records that it knows to be committed.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { isReplica } from '../../chain/segment.ts'
@@ -18,7 +19,7 @@ export function readReplicasOf({ node, last }: PartitionState, from: Offset): No
     .filter(nodeId => takesConsumers(node, nodeId))
 }
 
-/** Whether this node follows the open segment, and would hear of new records and of a roll. */
+/** Whether this node is a follower of the open segment and would learn of new records and of a roll. */
 export function isReadReplica({ node, last, leader }: PartitionState): boolean {
   const { peer, chain } = node
   if (last === null || chain === null || leader === peer.nodeId || !isReplica(last, peer)) return false
@@ -26,7 +27,10 @@ export function isReadReplica({ node, last, leader }: PartitionState): boolean {
   return isSound && node.isLeased && node.isLive(leader) && takesConsumers(node, peer.nodeId)
 }
 
-/** Earlier releases refuse fetches on followers. A node that may not lead is draining, or is not offered to clients. */
+/**
+ * Excludes earlier releases, which refuse fetches on followers. Also excludes nodes that may not lead, which are
+ * draining or not advertised to clients.
+ */
 function takesConsumers(node: Node, nodeId: NodeId): boolean {
   const record = node.metadata.nodes.get(nodeId)
   return record !== undefined && record.featureLevel >= elastic && mayWrite(record) && node.isStaying(nodeId)

@@ -12,7 +12,10 @@ import { nextRecordTime, type Readable } from './next-record-time.ts'
 import { type Miss, readRemote } from './remote-reads.ts'
 import type { PartitionState } from './state.ts'
 
-/** So few offsets at the end of a partition may all be transaction markers: that is worth a request to the store. */
+/**
+ * This many offsets at the end of a partition may all be transaction markers, so checking them is worth a request to
+ * the object store.
+ */
 const markersAtEndMax = 4
 
 export class PartitionReads {
@@ -25,7 +28,7 @@ export class PartitionReads {
   read(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
     const { record, parts } = this.#state
     const outcome = readWithRecords(record, request, one => this.#readOnce(one))
-    // Only readers of committed records name an end.
+    // Only `read_committed` fetches set `to`.
     if (request.to === undefined || !parts.settings().compacts) return outcome
     return watchedForReplacement(outcome, request.from, record, () => this.#state.record)
   }
@@ -50,7 +53,7 @@ export class PartitionReads {
     }
   }
 
-  /** Null where the offset was not given up. */
+  /** Returns null if the offset is not in a range that an operator has given up. */
   #readGap(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome | null {
     const record = this.#state.record
     const segment = record === null ? null : segmentAt(record, request.from)
@@ -67,8 +70,8 @@ export class PartitionReads {
   }
 
   /**
-   * Another node may need what clients are not given here: the valid batches of a damaged or incomplete replica, and those below the log
-   * start, without which it cannot repair the segment.
+   * Serves another node the batches that clients cannot read here: the valid batches of a damaged or incomplete
+   * replica, and those below the log start offset. That node needs them to repair its replica of the segment.
    */
   #readUnserved(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
     const { node, parts, record } = this.#state
@@ -76,13 +79,17 @@ export class PartitionReads {
     if (segment?.state !== 'sealed') return this.#outcome('KAFKA_STORAGE_ERROR')
     const copy = parts.copies.find(segment.id)?.copy
     if (copy === undefined || request.from >= copy.nextOffset) return this.#outcome('REPLICA_NOT_AVAILABLE')
-    // Damaged without a loss: its batches are valid each, and do not sum up to the segment's checksum.
+    // A replica that is damaged without missing data has batches that are each valid but together do not match the
+    // segment's checksum, so none can be trusted.
     const hasLost = copy.holes.length > 0 || copy.progress.suspect
     if (!hasLost && node.chain?.segments.get(copy.id)?.standing === 'damaged') return this.#outcome('CORRUPT_MESSAGE')
     return this.#readHere(copy.id, request, Math.min(copy.nextOffset, segment.end as Offset) as Offset)
   }
 
-  /** A follower may not have heard of what is committed. */
+  /**
+   * The result of a read at or beyond the end of the readable records. A follower may not know the latest high
+   * watermark, so it never reports OFFSET_OUT_OF_RANGE.
+   */
   #whyNotYet(from: Offset): ReadOutcome['error'] {
     if (from <= this.#state.highWatermark) return 'NONE'
     return this.#state.isReady ? 'OFFSET_OUT_OF_RANGE' : 'OFFSET_NOT_AVAILABLE'
@@ -104,9 +111,12 @@ export class PartitionReads {
     }
   }
 
-  /** What this disk has lost, another replica or the store may have. A node that asks goes on to those by itself. */
+  /**
+   * Falls back to other replicas or the object store after a failed local read. Another node's request just gets the
+   * error, because that node tries the other sources itself.
+   */
   #missed(request: ReadRequest, miss: Miss): Promise<ReadOutcome> | ReadOutcome {
-    // What was deleted while it was read is no error of the disk.
+    // A read that failed because the partition was deleted is not a disk error.
     if (this.#state.isClosed) return this.#outcome('UNKNOWN_TOPIC_OR_PARTITION')
     return request.isOfCopy === true ? this.#outcome(errorsForNodes[miss]) : this.#readRemote(request, miss)
   }
@@ -135,11 +145,12 @@ export class PartitionReads {
     }
   }
 
-  /** As `nextRecordTime`. What cannot be read is not known. */
+  /** Like `nextRecordTime`. Returns null if the record cannot be read. */
   async timeOf(offset: Offset, partition: Readable): Promise<number | null> {
     const { archived, node, id, logStartOffset, highWatermark } = this.#state
     if (this.#state.isClosed || offset < logStartOffset || offset >= highWatermark) return null
-    // Lag is asked for all the time, and requests to a store cost money: the segment's creation time is near enough.
+    // Lag is requested constantly and object store requests cost money, so the segment's creation time serves as an
+    // approximation.
     const isOnlyArchived = archived?.covers(offset) === true && node.partitions.readLimit(id, offset).kind !== 'here'
     if (isOnlyArchived && highWatermark - offset > markersAtEndMax)
       return segmentAt(this.#state.record ?? { chain: [] }, offset)?.createdAtMs ?? null

@@ -1,7 +1,7 @@
 /**
- * The last resort of a new leader whose predecessor's replicas all lack the producer state: it replays the partition's batches,
- * wherever they lie, from the newest point at which the state is known. That is the end of a segment in the object store, the end of
- * a gap, or the log start.
+ * Rebuilds the producer state, as a new leader's last resort if no replica of the previous segment has it. It replays
+ * the partition's batches, local or remote, from the newest point at which the state is known: the end of an uploaded
+ * segment, the end of a gap, or the log start offset.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -26,7 +26,10 @@ export interface RebuildParts {
 const readBytesMax = 1 << 20
 const retryMs = 200
 
-/** At the end of `segment`. Null when the leader no longer needs it; rejects with CORRUPT where batches on the way are lost. */
+/**
+ * Returns the producer state at the end of `segment`, or null if the leader no longer needs it. Rejects with CORRUPT if
+ * batches that must be replayed are lost.
+ */
 export async function rebuildProducers(
   { clock, node, archive }: RebuildParts,
   partition: PartitionStore | undefined,
@@ -48,12 +51,12 @@ export async function rebuildProducers(
     release?.()
     if (error === 'CORRUPT_MESSAGE') throw new TidelogError('CORRUPT', `no replica has offset ${from}`)
     from = next ?? from
-    // Reads from memory do not leave the event loop by themselves.
+    // Yield explicitly, because reads from memory never yield to the event loop.
     await sleep(clock, next === null ? retryMs : 0)
   }
 }
 
-/** Returns the offset behind the last batch; null if there is none. */
+/** Applies the batches to `table`. Returns the offset after the last batch, or null if there is none. */
 function noteBatches(table: ProducerTable, batches: Buffer, nowMs: number): Offset | null {
   let end: Offset | null = null
   for (let at = 0; at < batches.length; ) {

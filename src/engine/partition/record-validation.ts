@@ -1,10 +1,11 @@
 /**
- * What a broker must know of the records inside a batch before that gets its offsets: that they have keys where the topic is
- * compacted; what they are where it names another codec (`compression.type`); and their highest timestamp where the header
- * of compressed records may not tell it. Only then is a batch looked into; all others are stored as they came.
+ * Inspects the records inside a batch before it gets its offsets. That is needed in three cases: a compacted topic
+ * requires keys, `compression.type` requires another codec, or a compressed batch's header may not state its highest
+ * timestamp. All other batches are stored as received.
  *
- * Who has a batch looked into gets its contents vouched for, too: what does not decode, or lies about its offsets or times, is
- * refused. Short batches without compression are looked through where they are; the rest goes to the compute thread.
+ * An inspected batch is also fully validated: it is refused if its records do not decode, or if its offsets or
+ * timestamps are invalid. Batches that need neither decompression nor compression are checked on the event loop; the
+ * others go to a worker thread.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { crc32cOfRope, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
@@ -28,32 +29,36 @@ import { checkRecords } from '../../wire/records.ts'
 import { isTimely, type TimestampRules, whyUntimely } from '../../wire/timestamp-rules.ts'
 import type { Batch, RecordError, Refused } from '../api/storage.ts'
 
-/** A batch as it is to be stored, or why it is not. */
+/** The batch as it will be stored, or the reason for its refusal. */
 export type Looked = { readonly error: 'NONE'; readonly batch: Batch } | Refused
 
-/** How many of a batch's records are pointed out at most. */
+/** The maximum number of record errors that are reported for a batch. */
 export const recordErrorsMax = 100
 
 /**
- * How much older than its arrival the highest timestamp that a compressed batch states may be before its records are asked.
- * What some clients leave out of it are records of their own "now", so that these are at most this much younger than the header
- * says: too little for retention, and look-ups by time allow for it.
+ * A compressed batch's records are inspected if its header's maximum timestamp is more than this before its arrival.
+ * Some clients leave their newest records out of that maximum. Those records carry the client's current time, so in an
+ * uninspected batch they are at most this much newer than the header says. That is negligible for retention, and
+ * timestamp lookups allow for it.
  */
 export const headerLagMsMax = 5000
 
-/** Whether the header does not tell all that must be known. */
+/** Whether the batch's records must be inspected because its header is not enough. */
 export function mustBeLookedInto(settings: TopicSettings, header: BatchHeader, nowMs: number): boolean {
-  // The end of a transaction is this broker's own, and stays as it is.
+  // A transaction marker is created by the broker and needs no validation.
   if (header.attributes & controlBit) return false
   return mustBeReadWhole(settings, header) || areTimesDoubtful(settings, header, nowMs)
 }
 
-/** Whether the topic asks for more than times. */
+/** Whether the topic requires more than a timestamp check: keys for compaction, or another codec. */
 export function mustBeReadWhole({ compacts, compressionType }: TopicSettings, header: BatchHeader): boolean {
   return compacts || (compressionType !== 'producer' && codecNamed(compressionType) !== codecOfBatch(header))
 }
 
-/** Written so that NaN, a timestamp beyond 2^53, is doubtful. */
+/**
+ * Whether a compressed batch's header timestamps need checking. Written so that NaN, which stands for a timestamp
+ * beyond 2^53, gives true.
+ */
 function areTimesDoubtful(settings: TopicSettings, header: BatchHeader, nowMs: number): boolean {
   if (settings.timestampType !== 'CreateTime' || codecOfBatch(header) === 'none') return false
   const { baseTimestamp, maxTimestamp } = header
@@ -65,22 +70,28 @@ function timestampRules({ timestampBeforeMaxMs, timestampAfterMaxMs }: TopicSett
   return { nowMs, timestampBeforeMaxMs, timestampAfterMaxMs }
 }
 
-/** Whether a look takes no longer than the batch is worth: nothing to decompress, nothing to compress. */
+/** Whether the batch is cheap to validate on the event loop, because it needs neither decompression nor compression. */
 export function isQuickLook(settings: TopicSettings, header: BatchHeader): boolean {
   return codecOfBatch(header) === 'none' && targetOf(settings, header) === null
 }
 
-/** What becomes of a batch whose turn to be looked into does not come: null where it cannot be stored without. */
+/**
+ * The fallback for a batch that got no decompression slot. Returns null if the batch cannot be stored without
+ * validation.
+ */
 export function unlooked(batch: Batch, settings: TopicSettings, nowMs: number): Looked | null {
   return mustBeReadWhole(settings, batch.header) ? null : { error: 'NONE', batch: asWrittenNow(batch, nowMs) }
 }
 
-/** Nobody knows how young its records are: it is kept as long as if they were of now, and look-ups by time look into it. */
+/**
+ * Sets the header's maximum timestamp to now, for a batch whose record timestamps are unknown. Retention then treats
+ * the records as new, and timestamp lookups inspect the batch.
+ */
 function asWrittenNow(batch: Batch, nowMs: number): Batch {
   return { ...batch, header: stampCreateTime(batch.bytes, batch.header, nowMs) }
 }
 
-/** A look that is quick. */
+/** Validates a batch synchronously. Only for batches that pass `isQuickLook`. */
 export function lookNow(batch: Batch, settings: TopicSettings, nowMs: number): Looked {
   try {
     const { refusal } = judge(batch.header, recordsOf(batch), settings, nowMs)
@@ -90,7 +101,7 @@ export function lookNow(batch: Batch, settings: TopicSettings, nowMs: number): L
   }
 }
 
-/** Never rejects but for a fault of the program. */
+/** Validates a batch in a worker thread, and recompresses it if required. Rejects only on a bug. */
 export async function look(batch: Batch, settings: TopicSettings, nowMs: number, compute: Compute): Promise<Looked> {
   const { header } = batch
   try {
@@ -110,7 +121,10 @@ export async function look(batch: Batch, settings: TopicSettings, nowMs: number,
   }
 }
 
-/** The batch with the highest timestamp that its records have; null where they must be named, since some are refused. */
+/**
+ * Returns the batch with its records' true maximum timestamp. Null if some records are invalid, so that the full check
+ * must identify them.
+ */
 async function timeBatch(
   batch: Batch,
   settings: TopicSettings,
@@ -133,8 +147,8 @@ async function timeBatch(
 }
 
 /**
- * A header that states more than its records have, and no time to come, is left alone: so came batches that had the time of
- * their append, and they are kept as long as that says.
+ * Corrects the header's maximum timestamp to `found`. A higher stated value is kept unless it is in the future: batches
+ * that once had a log append time look like that, and are retained by that time.
  */
 function withMaxTimestamp(batch: Batch, settings: TopicSettings, nowMs: number, found: number): Batch {
   const { bytes, header } = batch
@@ -149,7 +163,10 @@ interface Target {
   readonly level: number | null
 }
 
-/** What the batch is to be compressed with; null where it stays as it is. A batch of the codec asked for keeps its level. */
+/**
+ * The codec and level to recompress the batch with, or null if it stays as it is. A batch that already has the required
+ * codec keeps its level.
+ */
 function targetOf(settings: TopicSettings, header: BatchHeader): Target | null {
   const { compressionType, gzipLevel, zstdLevel } = settings
   if (compressionType === 'producer') return null
@@ -176,7 +193,7 @@ async function unfold(batch: Batch, settings: TopicSettings, compute: Compute): 
   return ropeOf(await compute.decompress(codec, recordsOf(batch), unfoldedMaxOf(settings)))
 }
 
-/** Looks at each record; throws a `ProtocolError` where they are none. */
+/** Validates each record's key and timestamp. Throws a `ProtocolError` if the records are malformed. */
 function judge(
   header: BatchHeader,
   records: Rope,
@@ -206,19 +223,19 @@ function judge(
   return { refusal: { error, message, recordErrors: errors }, maxTimestamp }
 }
 
-/** The same records behind a header that says how they are compressed now. */
+/** Builds a batch from the recompressed `body`, with the header updated for the new codec. */
 function repack({ bytes }: Batch, codec: Codec, body: Rope, maxTimestamp: number): Batch {
   const head = Buffer.from(peekRope(bytes, 0, batchHeaderBytes))
   const packed = ropeOf(head, ...body.chunks)
   head.writeInt32BE(packed.length - batchPrefixBytes, 8)
   head.writeInt16BE((head.readInt16BE(21) & ~codecMask) | codecs.indexOf(codec), 21)
-  // Some clients state their last record's as the highest.
+  // Correct the maximum, because some clients state their last record's timestamp there.
   writeInt64(head, maxTimestamp, 35)
   head.writeUInt32BE(crc32cOfRope(packed, batchCrcFrom, packed.length), 17)
   return { header: readBatchHeader(head), bytes: packed }
 }
 
-/** Limits are of the batch as it is stored, as well as of the batch as it came. */
+/** Size limits apply to the recompressed batch as well as to the batch as received. */
 function refuseSize(
   { header }: Batch,
   { maxMessageBytes, segmentBytes, compressionType }: TopicSettings,
@@ -231,7 +248,7 @@ function refuseSize(
   return { error: 'RECORD_LIST_TOO_LARGE', message: `${what}, more than a segment (segment.bytes).` }
 }
 
-/** What the producer sent is refused for good; what went wrong here it may try again. */
+/** Maps invalid producer data to a permanent error, and a failure in the broker to a retriable one. */
 function refusalFor(error: unknown): Refused {
   if (error instanceof ProtocolError) {
     return { error: 'INVALID_RECORD', message: `The records of the batch do not decode: ${error.message}.` }

@@ -1,8 +1,8 @@
 /**
- * Reads records that this node's disk does not have, or has corrupt, from other replicas and the object store.
+ * Reads records that are missing or corrupt on this node's disk from other replicas and the object store.
  *
- * CORRUPT_MESSAGE means that the records are lost for good, and coordinators skip them. So it is the result only when every place that
- * may have them has responded. While one has not, the result is KAFKA_STORAGE_ERROR, which readers retry.
+ * CORRUPT_MESSAGE means that the records are permanently lost, and coordinators skip them. So it is returned only if
+ * every source that may have them has responded. Otherwise the result is KAFKA_STORAGE_ERROR, which readers retry.
  */
 import { emptyRope } from '../../base/rope.ts'
 import { isInJournal, type PartitionId, type Segment, segmentAt } from '../../chain/segment.ts'
@@ -19,10 +19,13 @@ export interface RemoteSources {
   readonly archived: ArchivedReads | null
 }
 
-/** Why a place gave no records. Only `unavailable` may change by itself. */
+/** Why a source returned no records. Only `unavailable` is transient. */
 export type Miss = 'corrupt' | 'absent' | 'unavailable'
 
-/** `own`: why this node's disk gave nothing. The store is asked first for what this node is not meant to have. */
+/**
+ * `own` says why this node's disk returned nothing. If this node is not meant to have a replica, the object store is
+ * tried before other replicas.
+ */
 export async function readRemote(
   sources: RemoteSources,
   request: ReadRequest,
@@ -39,10 +42,11 @@ export async function readRemote(
     misses.add(found)
   }
   const isGone = misses.has('corrupt') || isLost(segment, node.metadata)
-  // The journal has what a corrupt cache copy has lost, and its takeover makes that readable.
+  // The records of a corrupt cache copy are still in the journal, and its takeover will make them readable.
   const isDue = isInJournal(segment)
   if (misses.has('unavailable') || !isGone || isDue) return failed('KAFKA_STORAGE_ERROR')
-  // The other nodes may have responded by newer metadata, in which the records have moved on.
+  // Check that the metadata is current: the other nodes may have responded from newer metadata, in which the records
+  // have moved.
   const isCurrent = otherReplicas(node, segment).length === 0 || ((await node.catchUp()) && segmentNow() === segment)
   return failed(isCurrent ? 'CORRUPT_MESSAGE' : 'KAFKA_STORAGE_ERROR')
 }
@@ -60,7 +64,8 @@ async function fromReplicas(
   const onRefusal = (error: string) => {
     misses.push(error === 'CORRUPT_MESSAGE' ? 'corrupt' : error === 'REPLICA_NOT_AVAILABLE' ? 'absent' : 'unavailable')
   }
-  // A node without a replica of the open segment does not know where that ends.
+  // A node without a replica of the open segment does not know its end, so a batch is certain to exist only below the
+  // high watermark.
   const isThere = segment.end !== null || request.from < node.partitions.highWatermark(id)
   const read = await others()?.read(id, holders, request, isThere ? onRefusal : undefined)
   if (read != null) return { error: 'NONE', records: read.records }

@@ -1,6 +1,6 @@
 /**
- * The redundancy of each partition (`cluster/redundancy.ts`), kept until its record or a node changes. Metadata requests, metrics and health
- * therefore cost time by the partition, and not by the segment.
+ * Caches each partition's redundancy (`cluster/redundancy.ts`) until its metadata record or a node changes. Metadata
+ * requests, metrics and health therefore take time proportional to the number of partitions, not segments.
  */
 import type { Partition } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -13,7 +13,10 @@ export class ReplicaCensus {
   readonly #node: () => Pick<Node, 'metadata' | 'peer'>
   #known = new WeakMap<Partition, Redundancy>()
   #nodes: NodeStates = new Map()
-  /** Of the nodes that `#known` was worked out for, and the state that they were last compared with. */
+  /**
+   * `#fingerprint` identifies the node states that `#known` was computed for. `#seen` is the metadata version that they
+   * were last compared with.
+   */
   #fingerprint = ''
   #seen: { readonly metadata: Metadata; readonly applied: number } | null = null
 
@@ -40,7 +43,8 @@ export class ReplicaCensus {
     if (this.#seen?.metadata === metadata && this.#seen.applied === metadata.applied) return
     this.#seen = { metadata, applied: metadata.applied }
     const nodes = new Map(metadata.nodes)
-    // A node with a new disk replays a log that still counts on its former one.
+    // Use this node's actual disk id, because a node with a new disk replays a metadata log that still names its former
+    // disk.
     const { nodeId, diskId } = node.peer
     const own = nodes.get(nodeId)
     if (own !== undefined) nodes.set(nodeId, { ...own, diskId })

@@ -1,4 +1,7 @@
-/** Retention of one partition: how far its log start may move by size and age, and moving it. The rule itself is `log/retention.ts`. */
+/**
+ * Applies retention to one partition: computes how far the log start offset may advance by size and age, and advances
+ * it. The policy itself is in `log/retention.ts`.
+ */
 import type { Offset } from '../../base/ids.ts'
 import { hasChecksum } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
@@ -27,12 +30,12 @@ export class PartitionRetention {
     const rules = retentionRules(settings())
     const now = deletionTimeMs(clock)
     const expiring = rolls.rollIfOld(open, rules.retentionMs, now)
-    // Records that have expired in the open segment go in this check too.
+    // Wait for the roll, so that this check also deletes the expired records of the open segment.
     if (expiring !== null) await expiring
     try {
       return await this.#retain(rules, now)
     } catch (error) {
-      // The change was not decided, or records could not be read: everything stays until the next check.
+      // The metadata change has an unknown outcome, or records could not be read. The next check retries.
       if (!canWait(error)) throw error
       return null
     }
@@ -47,7 +50,7 @@ export class PartitionRetention {
       if (sealing !== null) await sealing
       await this.#advanceStart(offset)
     }
-    // Otherwise a restart from the store could bring the records back.
+    // Wait until the change is in the object store, or a restart from the store could bring the records back.
     if (state.record?.config.flush === 'store') await state.node.stored.wait(state.node.metadata.applied, storedMsMax)
     if (state.isClosed) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', logStartOffset: -1 as Offset }
     return { error: 'NONE', logStartOffset: state.logStartOffset }
@@ -74,7 +77,8 @@ export class PartitionRetention {
       const { id, base, end, bytes, state } = segment
       if (end === null || state === 'deleting') return []
       const sealedAtMs = chain[i + 1]?.createdAtMs ?? this.#state.parts.clock.nowMs()
-      // Release 0.1.0 may have stated less than its records have, and those are not at hand: they count as the youngest there can be.
+      // Release 0.1.0 may have recorded a maximum timestamp that is too low. If the segment is not here to check,
+      // assume the latest possible: its seal time.
       const isCertain = hasChecksum(segment) || here.has(id)
       const maxTimestamp = isCertain ? this.#times.maxTimestampOf(segment) : sealedAtMs
       return [{ base, end, bytes, maxTimestamp, sealedAtMs }]
@@ -86,8 +90,9 @@ export class PartitionRetention {
   }
 
   /**
-   * Before segments below `start` go for their age: asks the records of the first whose records may be younger than it states.
-   * They are none where it was sealed too long ago. Returns whether one was asked.
+   * Before segments below `start` are deleted by age, reads the records of the first one whose true timestamps may be
+   * newer than it states. A segment that was sealed before the retention period cannot have such records. Returns
+   * whether a segment was read.
    */
   async #askForTimes(start: Offset, { retentionMs, retentionBytes }: RetentionRules, nowMs: number): Promise<boolean> {
     const tooLarge = this.#retainedFrom({ retentionMs: -1, retentionBytes }, nowMs)
@@ -100,7 +105,10 @@ export class PartitionRetention {
     return false
   }
 
-  /** Segments wholly below it are deleted by the core, at every node that has them. */
+  /**
+   * Advances the log start offset. The chain's core then deletes the segments entirely below it, on every node that has
+   * them.
+   */
   async #advanceStart(offset: Offset): Promise<void> {
     while (!this.#state.isClosed) {
       const record = this.#state.record
@@ -116,7 +124,7 @@ const storedMsMax = 10_000
 
 const noLimits: RetentionRules = { retentionMs: -1, retentionBytes: -1 }
 
-/** Only what `cleanup.policy` names as deleted grows too old or too large. */
+/** Size and age limits apply only if `cleanup.policy` includes `delete`. */
 export function retentionRules(settings: TopicSettings): RetentionRules {
   return settings.deletesOld ? settings : noLimits
 }
@@ -128,7 +136,7 @@ interface ClosedSegment {
   readonly bytes: number
 }
 
-/** How much went when the log start moved. */
+/** The amount of data deleted by moving the log start offset from `former` to `start`. */
 function amountBetween(closed: readonly ClosedSegment[], former: Offset, start: Offset): Omit<Retained, 'rule'> {
   const gone = closed.filter(({ end }) => end !== null && end > former && end <= start)
   const bytes = gone.reduce((sum, segment) => sum + segment.bytes, 0)

@@ -1,6 +1,6 @@
 /**
- * When the open segment of a partition ends: by age, or by a limit. The chain's core carries the roll out, and applies `segment.bytes` and
- * `tidelog.segment.records` to each batch itself.
+ * Decides when a partition's open segment is rolled, by age or by a limit. The chain's core carries out the roll, and
+ * itself applies `segment.bytes` and `tidelog.segment.records` to each batch.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { SealReason } from '../../chain/segment.ts'
@@ -8,11 +8,11 @@ import type { SegmentCopy } from '../../log/segment-copy.ts'
 import type { Batch } from '../api/storage.ts'
 import type { PartitionState } from './state.ts'
 
-/** Offsets of one segment, as Kafka bounds them. */
+/** The maximum number of offsets in one segment, as in Kafka. */
 const segmentOffsetsMax = 0x7fff_ffff
-/** Aborted transactions of an open segment are in memory. */
+/** Limited because an open segment's aborted transactions are kept in memory. */
 const segmentAbortedMax = 20_000
-/** A roll that was asked for and did not come is asked for again. */
+/** A requested roll that has not happened is requested again after this time. */
 const rollAgainMs = 1000
 /** A smaller segment is not rolled for a deletion: Kafka Streams deletes all records of its internal topics twice a minute. */
 const deletedBytesMin = 1 << 20
@@ -20,11 +20,14 @@ const deletedBytesMin = 1 << 20
 const deletedRollMsMax = 10_000
 
 export class PartitionRolls {
-  /** When the newest batch came; after a start, no earlier than that. What has no timestamps grows old by it. */
+  /**
+   * When the newest batch arrived, or when the partition was opened if none has since. Records without timestamps age
+   * from this time.
+   */
   appendedAtMs: number
   readonly #state: PartitionState
   readonly #jitter: number
-  /** The segment whose end was asked for, and when. */
+  /** The segment whose roll was requested, and when. */
   #rolling: { readonly segment: number; readonly askedMs: number } | null = null
 
   constructor(state: PartitionState, openedAtMs: number) {
@@ -35,7 +38,10 @@ export class PartitionRolls {
     this.#jitter = ((Number.parseInt(id.topicId.slice(-6), 16) + id.index * 7919) % 1000) / 1000
   }
 
-  /** The core holds what comes while a segment ends; only the order to end it is given here. */
+  /**
+   * Requests a roll if the open segment cannot take this batch. The core holds back batches that arrive during the
+   * roll.
+   */
   rollBefore(batch: Batch): void {
     const open = this.#state.open
     if (open !== null && this.#isDueFor(open, batch)) this.#roll(open, 'size')
@@ -52,7 +58,10 @@ export class PartitionRolls {
     )
   }
 
-  /** For a segment that is full without an append: its limits were lowered, or the node stopped before it could seal it. */
+  /**
+   * Rolls a segment that is full without an append, because its limits were lowered or the node stopped before sealing
+   * it.
+   */
   rollIfFull(): void {
     const open = this.#state.open
     if (open === null || open.isEmpty || open.progress.suspect) return
@@ -75,7 +84,10 @@ export class PartitionRolls {
     this.#state.node.partitions.roll(this.#state.id, reason)
   }
 
-  /** Rolls a segment that is old enough. Where retention has expired its records, returns a promise for the end of the roll. */
+  /**
+   * Rolls a segment that is old enough. If retention has expired its records, returns a promise for the end of the
+   * roll.
+   */
   rollIfOld(open: SegmentCopy, retentionMs: number, nowMs: number): Promise<void> | null {
     if (open.isEmpty || open.progress.suspect) return null
     const newestMs = open.maxTimestamp >= 0 ? open.maxTimestamp : this.appendedAtMs
@@ -99,7 +111,7 @@ export class PartitionRolls {
     await this.#rolled(open, 'size', Number.POSITIVE_INFINITY)
   }
 
-  /** Resolves when the segment has ended, when this node does not write it any more, or when the time is over. */
+  /** Requests a roll. Resolves when the segment is sealed, when this node no longer writes it, or after `waitMs`. */
   #rolled(open: SegmentCopy, reason: SealReason, waitMs: number): Promise<void> {
     const isOver = () => this.#state.isClosed || this.#state.last?.id !== open.id || !this.#state.isReady
     return new Promise(resolve => {

@@ -1,8 +1,8 @@
 /**
- * Segments of release 0.1.0. It believed what a batch's header states of its highest timestamp, and some clients leave out their
- * newest records; so the segment, its index and the headers themselves may say less than the records. Before that matters,
- * before a segment is deleted for its age and before a look-up by time relies on it, its records are asked, once in the life of
- * the process.
+ * Determines the true timestamps of segments written by release 0.1.0. That release trusted the maximum timestamp in a
+ * batch's header, from which some clients omit their newest records. So the segment, its index and the headers may
+ * state a lower maximum than the records have. The records are scanned, once per process, before the segment is deleted
+ * by age or a timestamp lookup relies on it.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -15,19 +15,19 @@ import type { SegmentCopy } from '../../log/segment-copy.ts'
 import { type BatchHeader, batchHeaderBytes, codecOfBatch, logAppendTimeBit } from '../../wire/record-batch.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'
 
-/** How far apart the places are that are remembered of a segment. */
+/** The distance between the entries of the sparse index that a scan builds. */
 const placeBytes = 1 << 20
 
 interface Place {
   readonly offset: Offset
-  /** Of all records before it; -1 where there is none. */
+  /** The highest timestamp of all records before this offset; -1 if there are none. */
   readonly maxTimestampBefore: number
 }
 
-/** What a segment's records said. */
+/** The result of scanning a segment's records. */
 export interface Asked {
   readonly maxTimestamp: number
-  /** Where the segment ended then; what came later has headers that can be relied on. */
+  /** The segment's end offset at the time of the scan. Later batches have reliable headers. */
   readonly end: Offset
   readonly places: readonly Place[]
 }
@@ -44,12 +44,15 @@ export class SegmentTimes {
     this.#compute = compute
   }
 
-  /** Nobody is asked any more. */
+  /** Aborts the scans in progress and prevents new ones. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Asks the records where they may be younger than the segment states, and says whether it did. The caller holds the segment. */
+  /**
+   * Scans the records if they may be newer than the segment states, and returns whether it did. The caller must pin the
+   * segment with `holding`.
+   */
   async settle(segment: SegmentCopy): Promise<boolean> {
     if (!(await this.#isDoubtful(segment))) return false
     await this.ask(segment)
@@ -58,12 +61,13 @@ export class SegmentTimes {
 
   async #isDoubtful(segment: SegmentCopy): Promise<boolean> {
     if (this.#asked.has(segment.id)) return false
-    // Of a sealed segment its seal file knows; where that is lost, nobody does.
+    // For a sealed segment, the seal file says whether its timestamps are reliable. If that file is lost, they count as
+    // unreliable.
     if (segment.isFlushed) await segment.seal().catch(() => null)
     return !segment.progress.timesSettled
   }
 
-  /** What the records said where they were asked; else what the metadata has. */
+  /** The segment's maximum timestamp from the metadata, corrected by a scan if there was one. */
   maxTimestampOf({ id, maxTimestamp }: Pick<SegmentCopy, 'id' | 'maxTimestamp'>): number {
     return Math.max(this.#asked.get(id)?.maxTimestamp ?? -1, maxTimestamp)
   }
@@ -72,14 +76,17 @@ export class SegmentTimes {
     return this.#asked.get(segment.id) ?? null
   }
 
-  /** When the next segment was opened; now for the open one. No record of it was written later. */
+  /**
+   * When the next segment was opened, or the current time for the open segment. No record of the segment was written
+   * later.
+   */
   sealedAtMs(segment: SegmentCopy): number {
     const next = segment.end === null ? null : this.#log.copyAt(segment.end)
-    // Where this node lacks the next one nobody here knows.
+    // If this node lacks the next segment, the time is unknown, so the current time is used.
     return next !== null && next.base === segment.end ? next.createdAtMs : this.#log.store.io.clock.nowMs()
   }
 
-  /** Takes as long as it takes to read the segment; who asks meanwhile shares the answer. */
+  /** Scans the whole segment. Concurrent callers share one scan. */
   async ask(segment: SegmentCopy): Promise<Asked> {
     let asking = this.#asking.get(segment.id)
     if (asking === undefined) {
@@ -103,7 +110,7 @@ export class SegmentTimes {
         places.push({ offset: header.baseOffset, maxTimestampBefore: maxTimestamp })
         bytesSince = 0
       }
-      // What cannot be read is taken to be as young as it can be.
+      // An unreadable batch is assumed to have the latest possible timestamp.
       maxTimestamp = Math.max(maxTimestamp, (await this.#maxIn(header, bytes)) ?? sealedAtMs)
       bytesSince += header.bytes
       end = endOf(header)

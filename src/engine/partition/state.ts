@@ -1,6 +1,6 @@
 /**
- * Who leads a partition and where its log begins and ends, as appends, rolls, reads and retention see it. All of it is derived from the
- * metadata and the chain's core each time it is asked for, so it cannot fall behind them.
+ * A partition's leader and offsets, as appends, rolls, reads and retention see them. Everything is derived from the
+ * metadata and the chain's core on each access, so it is never stale.
  */
 
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
@@ -22,18 +22,18 @@ import type { ReplicaCensus } from './replica-census.ts'
 export interface PartitionParts {
   readonly clock: Clock
   readonly compute: Compute
-  /** The node's, of all its partitions. */
+  /** The decompression limit, shared by all partitions of the node. */
   readonly gate: LookGate
   readonly node: Node
   readonly copies: StoredCopies
   readonly census: ReplicaCensus
-  /** Null where there are no other nodes. */
+  /** Returns null if there are no other nodes. */
   readonly others: () => OtherCopies | null
   readonly settings: () => TopicSettings
   /** Null without an object store. */
   readonly archive: Archive | null
   readonly diskless: Diskless | null
-  /** The disk cannot be trusted any more, or an invariant is broken; the process must stop. */
+  /** Called on a disk failure or a broken invariant. The process must stop. */
   readonly fail: (error: unknown) => void
 }
 
@@ -75,7 +75,7 @@ export class PartitionState {
     return this.log.copies.findLast(segment => segment.id === id) ?? null
   }
 
-  /** The writer of the open segment leads, as long as that incarnation of it is up. */
+  /** The leader is the writer of the open segment, as long as that incarnation of the node is up. */
   get leadership(): Leadership | null {
     const open = this.last
     if (open === null || open.state !== 'open') return null

@@ -1,9 +1,10 @@
 /**
- * Finding records by timestamp: the log finds the batches that may have one, their records are walked here, decompressed where
- * need be.
+ * Finds records by timestamp. The log finds the candidate batches, and this file walks their records, decompressing
+ * them if necessary.
  *
- * An answer never lies behind a batch that could not be read, for a consumer that starts there would miss it in silence. What can
- * never be read is the answer itself; where it may be read next time (a compute thread ended) the look-up fails.
+ * A result never lies after a batch that could not be read, because a consumer that starts there would silently miss
+ * that batch. A permanently unreadable batch is itself returned as the result. If the failure is transient (a worker
+ * thread ended), the lookup fails.
  */
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
@@ -25,32 +26,35 @@ import type { FoundRecord } from '../api/storage.ts'
 import { headerLagMsMax } from './record-validation.ts'
 import type { SegmentTimes } from './segment-times.ts'
 
-/** One partition's. */
+/** The context of a lookup in one partition. */
 export interface LookUp {
   readonly log: PartitionLog
   readonly compute: Compute
   readonly times: SegmentTimes
-  /** In order. */
+  /** In offset order. */
   readonly segments: readonly (SegmentCopy | SegmentElsewhere)[]
-  /** Where the records of a deleted replica are now. */
+  /** Returns the segments that now hold the records of a deleted replica. */
   readonly inPlaceOf: (gone: SegmentCopy) => LookUp['segments']
 }
 
-/** What it takes to look into batches, wherever they come from. */
+/** The dependencies for inspecting batches, whether local or remote. */
 type Reading = Pick<LookUp, 'log' | 'compute'>
 
-/** A segment that other nodes look through. */
+/** A segment that is searched on other nodes or in the object store. */
 export interface SegmentElsewhere {
   readonly base: Offset
   readonly end: Offset | null
   readonly maxTimestamp: number
-  /** No record of it was written later; null: it is still written. */
+  /** No record of the segment was written later. Null while the segment is open. */
   readonly sealedAtMs: number | null
-  /** The first record of that time or later; null: the first of those with the highest. */
+  /** Finds the first record at or after `timestampMs`. With null, finds the first record with the highest timestamp. */
   readonly find: (timestampMs: number | null) => Promise<FoundRecord | null>
 }
 
-/** What others have takes the place of what is here in part. */
+/**
+ * Merges local and remote segments in offset order. A remote segment replaces a partial local replica with the same
+ * base offset.
+ */
 export function inOrder(
   here: readonly SegmentCopy[],
   elsewhere: readonly SegmentElsewhere[],
@@ -59,12 +63,12 @@ export function inOrder(
   return [...here.filter(({ base }) => !bases.has(base)), ...elsewhere].sort((a, b) => a.base - b.base)
 }
 
-/** A copy was given up before the look-up came to it: where its records are now, another look finds out. */
+/** Thrown if a replica was deleted before the lookup reached it. A new attempt finds where its records are now. */
 export class CopyGone extends Error {}
 
 /**
- * Each segment as it is when the lookup reaches it. Local retention may delete one replica after another meanwhile; a lookup that
- * began again for each would never end.
+ * Yields each segment as it is when the lookup reaches it. Local retention may delete one replica after another
+ * meanwhile, and a lookup that restarted for each would never end.
  */
 function* segmentsNow({ log, segments, inPlaceOf }: LookUp, order: 'oldest first' | 'newest first') {
   const sorted = (some: LookUp['segments']) => (order === 'oldest first' ? some : some.toReversed())
@@ -74,16 +78,16 @@ function* segmentsNow({ log, segments, inPlaceOf }: LookUp, order: 'oldest first
   }
 }
 
-/** While it is looked through, its files stay. */
+/** Runs `task` with the segment pinned, so that its files are not deleted. */
 function holding<T>(segment: SegmentCopy, task: () => Promise<T>): Promise<T> {
   return segment.isDropped ? Promise.reject(new CopyGone()) : segment.holding(task)
 }
 
 interface Batch {
   readonly header: BatchHeader
-  /** Null where they are damaged. */
+  /** Null if the batch is corrupt. */
   readonly bytes: Rope | null
-  /** What its header states of its times can be relied on. */
+  /** Whether the timestamps in the header are reliable. */
   readonly isStated: boolean
 }
 
@@ -101,7 +105,10 @@ export async function findByTime(lookUp: LookUp, timestampMs: number): Promise<F
   return null
 }
 
-/** As `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is in doubt, is searched exactly. */
+/**
+ * Implements `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is unreliable, is
+ * searched exactly.
+ */
 export async function findNearTime(lookUp: LookUp, timestampMs: number): Promise<Pick<FoundRecord, 'offset'> | null> {
   const { log, times } = lookUp
   const inIndex = async (segment: SegmentCopy) => {
@@ -122,7 +129,7 @@ export async function findNearTime(lookUp: LookUp, timestampMs: number): Promise
   return null
 }
 
-/** Asked only where it may have a record as young as `atLeastMs`. */
+/** Searches a remote segment, unless it certainly has no record at or after `atLeastMs`. */
 async function findElsewhere(
   segment: SegmentElsewhere,
   timestampMs: number | null,
@@ -134,7 +141,8 @@ async function findElsewhere(
 }
 
 /**
- * The same of batches that lie elsewhere; a time of null is the highest. `batches` gives those whose headers state a time as late as that.
+ * Searches batches from a remote source by timestamp; null searches for the highest one. `batches(sinceMs)` yields the
+ * batches whose headers state a timestamp of at least `sinceMs`.
  */
 export async function findAmong(
   lookUp: Reading,
@@ -163,7 +171,7 @@ async function findInSegment(lookUp: LookUp, segment: SegmentCopy, timestampMs: 
 export async function findMaxTimestamp(lookUp: LookUp): Promise<FoundRecord | null> {
   const { log } = lookUp
   let best: FoundRecord | null = null
-  // Most likely it is among the newest, and then the others need no look.
+  // Search newest first: the maximum is most likely there, and older segments can then be skipped.
   for (const segment of segmentsNow(lookUp, 'newest first')) {
     if (isBelowStart(log, segment)) continue
     const atLeastMs: number = best?.timestampMs ?? noTimestamp
@@ -180,7 +188,10 @@ function isBelowStart({ logStartOffset }: PartitionLog, { end }: Pick<SegmentCop
   return end !== null && end <= logStartOffset
 }
 
-/** Whether a segment may hold a record of that time or later. Its records are asked where nothing else tells. */
+/**
+ * Whether a segment may hold a record at or after `timestampMs`. Scans the records if the stated timestamps are
+ * unreliable.
+ */
 async function mayHold({ times }: LookUp, segment: SegmentCopy, timestampMs: number): Promise<boolean> {
   const isStated = () => times.maxTimestampOf(segment) + headerLagMsMax >= timestampMs
   if (!isStated() && times.sealedAtMs(segment) < timestampMs) return false
@@ -188,7 +199,7 @@ async function mayHold({ times }: LookUp, segment: SegmentCopy, timestampMs: num
   return isStated()
 }
 
-/** In order. */
+/** Yields the batches that may hold a record at or after `timestampMs`, in offset order. */
 async function* batchesThatMayHold(
   { log, times }: LookUp,
   segment: SegmentCopy,
@@ -209,7 +220,10 @@ async function* batchesThatMayHold(
   }
 }
 
-/** Where the log start cuts a segment its highest timestamp may lie below it; then all of its batches are looked at. */
+/**
+ * If the log start offset is inside the segment, its highest timestamp may belong to a deleted record. All of its
+ * batches are then searched.
+ */
 async function maxOfSegment(lookUp: LookUp, segment: SegmentCopy, atLeastMs: number): Promise<FoundRecord | null> {
   if (!(await mayHold(lookUp, segment, atLeastMs))) return null
   const highest = lookUp.times.maxTimestampOf(segment)
@@ -231,13 +245,19 @@ async function maxAmong(lookUp: Reading, batches: AsyncIterable<Batch>): Promise
   return best
 }
 
-/** No record of the batch is younger. What compressed ones state was believed where it was about right. */
+/**
+ * An upper bound on the batch's record timestamps. A compressed batch's header was trusted if it was within
+ * `headerLagMsMax` of its arrival, so that margin is added.
+ */
 function latestIn(header: BatchHeader): number {
   const isExact = codecOfBatch(header) === 'none' || (header.attributes & logAppendTimeBit) !== 0
   return isExact ? header.maxTimestamp : header.maxTimestamp + headerLagMsMax
 }
 
-/** The first record at or above the log start that satisfies. */
+/**
+ * The first record at or above the log start offset whose timestamp `satisfies` accepts, or the batch's start if it
+ * cannot be read.
+ */
 async function findInBatch(
   lookUp: Reading,
   batch: Batch,
@@ -266,7 +286,10 @@ function startOf({ log: { logStartOffset } }: Reading, { header }: Batch): Found
   return { offset: Math.max(baseOffset, logStartOffset) as Offset, timestampMs, leaderEpoch }
 }
 
-/** Visits the records at or above the log start until the visitor has enough; false where they cannot be read. */
+/**
+ * Visits the records at or above the log start offset until `visit` returns false. Returns false if the records cannot
+ * be read.
+ */
 async function walkBatch(
   { log, compute }: Reading,
   { header, bytes }: Batch,
@@ -293,7 +316,9 @@ async function walkBatch(
   }
 }
 
-/** Null for what never unfolds: too much, or no sound data. */
+/**
+ * Returns the decompressed records, or null if they can never be decompressed because they are too large or corrupt.
+ */
 async function unfold(compute: Compute, { header, bytes }: Omit<Batch, 'isStated'>): Promise<Rope | null> {
   if (bytes === null) return null
   const records = sliceRope(bytes, batchHeaderBytes, bytes.length)

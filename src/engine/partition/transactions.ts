@@ -1,6 +1,7 @@
 /**
- * What a partition knows of transactions: how far its log is stable, which are open, and which were aborted. The newest copy and the
- * chain's core know the open ones; each segment names those whose abort marker it has, wherever it lies.
+ * A partition's transaction state: its last stable offset, and its open and aborted transactions. The newest replica
+ * and the chain's core know the open ones. Each segment lists the transactions whose abort marker it contains, whether
+ * it is local or remote.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
@@ -17,14 +18,14 @@ import type { AbortedTransaction, Batch, OpenTransaction, TransactionMarker } fr
 import { isInGap } from './gaps.ts'
 import type { PartitionState } from './state.ts'
 
-/** A stretch of the log up to `end`, or to the log's end. */
+/** The transactions of an offset range that ends at `end`, or at the log end if that is null. */
 type Stretch = SegmentTransactions & {
   readonly end: Offset | null
   readonly isLost?: boolean
   readonly isGivenUp?: boolean
 }
 
-/** Of a stretch whose transactions are not known anywhere. */
+/** The result for a range whose transactions no source knows. */
 const lost = { aborted: [], open: [], isLost: true }
 
 export class PartitionTransactions {
@@ -36,21 +37,27 @@ export class PartitionTransactions {
     this.#state = state
   }
 
-  /** Null where this node does not know which transactions are open: it is still asking, or has no replica of the open segment. */
+  /**
+   * The last stable offset. Null if this node does not know which transactions are open, because it is still fetching
+   * the producer state or has no replica of the open segment.
+   */
   stableEnd(highWatermark: Offset): Offset | null {
     const { node, id, log, record } = this.#state
     if (node.chain !== null && asksForProducers(node.chain, id)) return null
     const newest = record?.chain.at(-1)
     if (newest === undefined) return highWatermark
     if (this.#atBase?.base === highWatermark) return this.#atBase.stable
-    // The record may name the next segment a moment before there is a copy of it.
+    // The metadata may list the next segment a moment before its local replica exists.
     const last = log.copies.at(-1)
     const copy = this.#copyOf(newest) ?? (last !== undefined && last.nextOffset >= highWatermark ? last : null)
     if (copy === null) return highWatermark === 0 ? highWatermark : null
     return copy.producers === null ? null : copy.stableEnd(highWatermark)
   }
 
-  /** A follower gets the producer state with a segment's first batch. Until then, the segment before tells which transactions are open. */
+  /**
+   * A follower gets the producer state only with a segment's first batch. Until then, this derives the open
+   * transactions from the previous segment.
+   */
   async learnStableEnd(): Promise<void> {
     const { last, highWatermark: base, logStartOffset } = this.#state
     if (last?.base !== base || base <= logStartOffset) return
@@ -74,13 +81,17 @@ export class PartitionTransactions {
     return segment === null || (this.#wholeCopyOf(segment)?.mayNameTransactions ?? true)
   }
 
-  /** Rejects with CORRUPT where the outcome of a transaction with records in `[from, to)` may be lost: that is not taken for a commit. */
+  /**
+   * Rejects with CORRUPT if the outcome of a transaction with records in `[from, to)` may be lost, instead of treating
+   * it as committed.
+   */
   async abortedIn(from: Offset, to: Offset): Promise<readonly AbortedTransaction[]> {
     const found = new Map<string, AbortedTransaction>()
     let openBefore = new Map<number, Offset>()
     for (let at: Offset | null = from; at !== null; ) {
       const { aborted, open, ended, end, hasGap, isLost, isGivenUp }: Stretch = await this.#stretchAt(at)
-      // Its marker, or some of its records, may be among what was given up: it is not shown as committed.
+      // A transaction that is open before a gap may have lost its marker or some of its records there, so it is
+      // reported as aborted.
       for (const [producerId, firstOffset] of isGivenUp === true ? openBefore : []) {
         if (firstOffset < to) found.set(`${producerId} ${firstOffset}`, { producerId, firstOffset })
       }
@@ -88,7 +99,8 @@ export class PartitionTransactions {
       if (isLost === true || (hasGap === true && isAnyCarried))
         throw new TidelogError('CORRUPT', `the outcome of a transaction is lost, at offset ${at} or later`)
       for (const { producerId, lastOffset, ...range } of aborted) {
-        // A stretch without producer state does not know where that began.
+        // A range without producer state does not know where the transaction began, so use the first offset from the
+        // earlier ranges.
         const isCarried = range.firstOffset <= at && at <= lastOffset
         const carried = isCarried ? openBefore.get(producerId) : undefined
         const firstOffset = Math.min(range.firstOffset, carried ?? range.firstOffset) as Offset
@@ -97,9 +109,9 @@ export class PartitionTransactions {
       }
       const goOn = ended === undefined ? [] : [...openBefore].filter(([producerId]) => !ended.has(producerId))
       openBefore = new Map([...open.map(one => [one.producerId, one.firstOffset] as const), ...goOn])
-      // What began before `to` and is open here ends in a later segment, which says how.
+      // Continue while a transaction that began before `to` is still open, because a later segment has its outcome.
       const isOver = end !== null && end >= to && ![...openBefore.values()].some(firstOffset => firstOffset < to)
-      // Without an open segment the log ends with a sealed one, which is all that is found from there on.
+      // Without an open segment the log ends with a sealed one, and later offsets would find that same segment again.
       at = isOver || end === null || end <= at ? null : end
     }
     return [...found.values()].sort((a, b) => a.firstOffset - b.firstOffset)
@@ -122,7 +134,7 @@ export class PartitionTransactions {
     const isHere = copy !== null && (limit.kind === 'here' || segment.end === null)
     const own = isHere ? await copy.holding(() => copy.transactions()).catch(nullIfCorrupt) : null
     if (own !== null && own.hasGap !== true) return { ...own, end: segment.end }
-    // From here on the best that is left if no other source knows better.
+    // The best incomplete result so far, used if no other source has a better one.
     let partial: Stretch | null = isHere ? { ...(own ?? lost), end: segment.end } : null
     if (archived?.covers(offset) === true) {
       const { known, end } = await archived.transactionsAt(offset)
@@ -138,13 +150,13 @@ export class PartitionTransactions {
     throw new TidelogError('OVERLOADED', 'a segment on other nodes is unavailable at the moment')
   }
 
-  /** The newest one, at the log's end. */
+  /** The segment that contains `offset`, or the newest segment for the log end offset. */
   #segmentAt(offset: Offset): Segment | null {
     const record = this.#state.record
     return record === null ? null : (segmentAt(record, offset) ?? record.chain.at(-1) ?? null)
   }
 
-  /** A replica that missed the end of a sealed segment does not know the transactions there. */
+  /** Null for a replica that lacks the end of a sealed segment, because it does not know the transactions there. */
   #wholeCopyOf(segment: Segment): SegmentCopy | null {
     const copy = this.#copyOf(segment)
     return copy !== null && !copy.isFlushed && copy.nextOffset < (segment.end ?? 0) ? null : copy

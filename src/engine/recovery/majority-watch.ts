@@ -1,10 +1,10 @@
-/** Notices that a node has been without a controller for longer than an election takes, and says what it waits for. */
+/** Detects that a node has had no controller for longer than an election takes, and reports what it is waiting for. */
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 import { isVoter, majorityOf, seatOf } from '../../raft/membership.ts'
 
-/** Also long enough for the nodes that run to have connected with each other. */
+/** Longer than an election, and long enough for the running nodes to connect to each other. */
 export const settleMs = 5000
 const lookMs = 1000
 const repeatMs = 60_000
@@ -12,7 +12,7 @@ const repeatMs = 60_000
 type Watched = Pick<Node, 'leader' | 'raft' | 'peer' | 'connectedPeers'>
 
 export class MajorityWatch {
-  /** Called each second for as long as the node has waited too long, and with null once that is over. */
+  /** Called every second while the node has waited too long, and once with null when the wait is over. */
   onWait: (advice: string | null) => void = () => {}
   readonly #clock: Clock
   readonly #node: () => Watched
@@ -35,12 +35,14 @@ export class MajorityWatch {
     return this.#sinceMs === null ? 0 : this.#clock.monotonicMs() - this.#sinceMs
   }
 
-  /** What the node waits for and what the operator can do; null unless it has waited too long for a majority that is not there. */
+  /**
+   * What the node is waiting for and what the operator can do. Null unless a majority has been missing for too long.
+   */
   get advice(): string | null {
     return this.waitedMs < settleMs ? null : adviceOf(this.#node(), this.#isStateless)
   }
 
-  /** At the start, and whenever the controller changes. */
+  /** Call at startup and whenever the controller changes. */
   leaderChanged(): void {
     if (this.#node().leader !== null) this.#reset()
     else if (this.#sinceMs === null && !this.#isClosed) {

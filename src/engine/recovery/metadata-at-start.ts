@@ -1,4 +1,4 @@
-/** The metadata as the disk alone has it. */
+/** Reconstructs the metadata from the local disk alone, before any other node is contacted. */
 import { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import type { Node } from '../../node/node.ts'
@@ -6,12 +6,18 @@ import type { RaftOptions } from '../../raft/events.ts'
 import type { Membership } from '../../raft/membership.ts'
 import { entryTypes } from '../../raft/storage.ts'
 
-/** A start goes through them twice, and is one that has changed every partition. */
+/**
+ * Up to this many log entries after the snapshot are tolerated. A start replays them twice, and each start adds an
+ * entry that changes every partition.
+ */
 const entriesMax = 32
-/** So many cost a stop less in the snapshot than an entry costs the next start. */
+/** Writing this many segments to a snapshot at shutdown costs less than replaying one entry at the next start. */
 const segmentsPerEntry = 100
 
-/** Whether a node by itself should leave a snapshot for its next start: the log behind the one that there is has become long. */
+/**
+ * Whether a standalone broker should save a snapshot for its next start, because the log after its current snapshot has
+ * grown long.
+ */
 export function startsSlowly({ isAlone, raft, metadata }: Pick<Node, 'isAlone' | 'raft' | 'metadata'>): boolean {
   const entries = raft.applied - (raft.snapshot?.index ?? 0)
   if (!isAlone || entries <= entriesMax) return false
@@ -19,7 +25,7 @@ export function startsSlowly({ isAlone, raft, metadata }: Pick<Node, 'isAlone' |
   return entries > partitions.reduce((sum, { chain }) => sum + chain.length, 0) / segmentsPerEntry
 }
 
-/** What the copies on the disk are held against. */
+/** The metadata against which the replicas on disk are checked at startup. */
 export function knownAtStart(restored: RaftOptions['restored'], membership: Membership) {
   const metadata = metadataAtStart(restored, membership)
   let newest = membership.length > 1 ? null : metadata
@@ -27,8 +33,9 @@ export function knownAtStart(restored: RaftOptions['restored'], membership: Memb
 }
 
 /**
- * What the metadata comes to before anybody is asked. All entries of a node by itself are committed; of a member's nobody knows
- * that before it hears the others, and its disk knows its copies by itself.
+ * The metadata that is known without contacting other nodes. All log entries of a standalone broker are committed, so
+ * they are applied. A cluster node cannot know that before it hears from the others, so only its snapshot counts; its
+ * journal records its replicas anyway.
  */
 export function metadataAtStart({ snapshot, entries }: Node['log'], membership: Membership): Metadata {
   const metadata = snapshot === null ? new Metadata() : decodeMetadata(snapshot.data)

@@ -1,8 +1,9 @@
 /**
- * A node whose directory is an older state of its cluster begins a new life of it (`cluster/lives.ts`) before it serves anybody.
+ * A node whose data directory holds an older state of its cluster begins a new cluster generation (`cluster/lives.ts`)
+ * before it serves clients.
  *
- * One whose journal is damaged does not: that would end the segments whose newest records may be lost, and they take no others until somebody
- * accepts that.
+ * A node with a corrupt journal does not. That would seal the segments whose newest records may be lost, and those must
+ * accept no further records until an operator accepts the loss.
  */
 import { isPassing, TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
@@ -24,23 +25,27 @@ import { metadataAtStart } from './metadata-at-start.ts'
 
 export interface NewLifeParts {
   readonly identity: Pick<NodeIdentity, 'nodeId' | 'newLife' | 'segmentIdBefore'>
-  /** Entries of Raft's may be among what is lost. */
+  /** Whether Raft entries may have been lost with a corrupt part of the journal. */
   readonly mayHaveLost: boolean
   readonly report: (event: LogEvent) => void
   readonly clock: Clock
   readonly node: () => Pick<Node, 'catchUp' | 'isOver'> & { readonly metadata: Metadata }
   readonly propose: (command: Command, requestId?: TopicId) => Promise<Outcome>
-  /** Into the file of the data directory. */
+  /** Saves a metadata snapshot in the data directory. */
   readonly saveMetadata: () => Promise<void>
-  /** Between the beginning and the note of it; false: the next start has to do it again. */
+  /**
+   * Runs after the new generation has begun and before `noteBegun`. If it returns false, the next start repeats the
+   * procedure.
+   */
   readonly reconcile?: (() => Promise<boolean>) | undefined
-  /** Into the identity: the next start need not begin one. */
+  /** Records in the identity file that the next start need not begin a new generation. */
   readonly noteBegun: () => void
 }
 
 /**
- * Of a directory that is to begin a new life: notes the next id of a segment as far as this disk knows of any, decided or not. Before the
- * node hears of the others, and once: a life that somebody begins, it too, is known by what it has added to that.
+ * For a directory that must begin a new generation, records the next segment id according to this disk's whole log,
+ * committed or not. This happens once, before the node contacts the others. A new generation begun by any node,
+ * including this one, is later recognized by how far it has raised that id.
  */
 export async function noteSegmentId(
   identity: NodeIdentity,
@@ -72,8 +77,9 @@ export async function afterLostJournal(
 }
 
 /**
- * A standalone broker whose journal has lost the seal of a segment: its files are newer than its metadata, so nobody would ever write
- * that partition, and later ids may have been given out. It goes on like a restored backup, once somebody accepts the loss.
+ * Handles a standalone broker whose journal has lost the seal of a segment. Its files are then newer than its metadata:
+ * the partition would never get a writer, and later ids may already have been given out. Once an operator accepts the
+ * loss, the broker continues like a restored backup.
  */
 export function afterLostSeal(
   identity: NewLifeParts['identity'],
@@ -99,7 +105,7 @@ interface LostSealParts {
   readonly acceptDataLoss: boolean
 }
 
-/** Null: this start goes on in the life that there is. */
+/** Begins a new generation or skips producer ids if necessary. Returns null if this start needs neither. */
 export function newLife(parts: NewLifeParts): Promise<void> | null {
   return parts.identity.newLife === goesOn && !parts.mayHaveLost ? null : begin(parts)
 }
@@ -108,40 +114,46 @@ async function begin(parts: NewLifeParts): Promise<void> {
   const { identity, mayHaveLost, report, clock, propose, saveMetadata, noteBegun } = parts
   if (mayHaveLost) {
     report({ event: 'damage', what: 'the newest changes of topics and producer ids may be among what is lost' })
-    // Every program knows this command.
+    // Every release supports this command.
     await skipProducerIds({ nodeId: identity.nodeId as NodeId, clock, propose })
   }
   if (identity.newLife === goesOn) return
   if (!(await isBegun(parts, Math.max(identity.newLife, sameEra)))) return
   if ((await parts.reconcile?.()) === false) return
   try {
-    // Before a copy of that era is in the store: a start takes one that its file does not know for somebody else's.
+    // Save locally before a snapshot of the new era is uploaded. A start that finds an era in the store that its local
+    // snapshot does not know assumes that another instance of the cluster owns it.
     await saveMetadata()
   } catch (error) {
-    // The disk is full: the next start saves it.
+    // The disk is full, so the next start saves the metadata.
     if (isPassing(error)) return
     throw error
   }
   noteBegun()
 }
 
-/** False where a node of the cluster has an older program: this one serves all the same, and the next start tries again. */
+/**
+ * Begins the new generation. Returns false if a node runs an earlier release; this node then serves anyway, and the
+ * next start tries again.
+ */
 async function isBegun({ identity, node, propose, clock }: NewLifeParts, era: number): Promise<boolean> {
   const outcome = await untilDecided(clock, async () => {
-    // The others register a node before it has heard what they know. What it knows itself may be from before the life that it would begin.
+    // Catch up first. A node is registered before it has the others' metadata, and its own may predate the generation
+    // that it is about to begin.
     if (!(await node().catchUp())) throw requestError(node().isOver ? 'CLOSED' : 'TIMED_OUT')
     const { metadata } = node()
     if (era !== sameEra && era <= metadata.era) return done()
-    // Each node of a cluster that is put back is to begin one. The first has, perhaps hours ago.
+    // Every node restored from a backup wants to begin a new generation, but the first one has already done so, perhaps
+    // hours ago.
     if (identity.newLife === sameEra && hasBegunSince(identity.segmentIdBefore, metadata)) return done()
     const life = lifeFrom(metadata, Math.max(era, metadata.era), clock.nowMs())
     return propose(life, requestOfLife(life, metadata))
   })
-  // Another node of the cluster has begun it.
+  // STALE means that another node has already begun the generation.
   return outcome.ok || outcome.error === 'STALE'
 }
 
-/** More than any node gives out between two looks at its metadata. */
+/** More producer ids than any node gives out between two reads of its metadata. */
 const skippedIds = 1_000_000
 
 export interface SkippingParts {
@@ -151,8 +163,9 @@ export interface SkippingParts {
 }
 
 /**
- * A lost piece of the journal may have held the newest changes of the metadata. Ids that were given out must not be given
- * out again: two producers with one id would take each other's batches for retries. So it is asked for until it is decided.
+ * Skips a range of producer ids, and retries until that is decided. A lost part of the journal may have held the newest
+ * allocations. An id must never be given out twice, because the batches of two producers with one id would be mistaken
+ * for each other's retries.
  */
 export async function skipProducerIds({ nodeId, clock, propose }: SkippingParts): Promise<void> {
   await untilDecided(clock, () => propose({ do: 'allocateProducerIds', nodeId, count: skippedIds }))

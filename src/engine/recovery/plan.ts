@@ -1,4 +1,7 @@
-/** What is kept and what is lost when partitions go on with what the surviving nodes hold. Pure. */
+/**
+ * Plans a disaster recovery: which records are kept and which are lost when partitions continue with the surviving
+ * nodes' data. This file is pure.
+ */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   archivedEnd,
@@ -22,9 +25,11 @@ export interface Loss {
   readonly topic: string
   readonly partition: number
   /**
-   * `truncated`: the log ends at `from`, and records may have been acknowledged behind that (`to` is -1).
-   * `lost`: no survivor has `from` up to `to`; with a `to` of -1, anything that was written from `from` on.
-   * `unusable`: a survivor has them, in a segment that the surviving metadata does not know.
+   * The kind of loss:
+   * - `truncated`: the log ends at `from`, and later records may have been acknowledged (`to` is -1).
+   * - `lost`: no surviving node has the offsets from `from` up to `to`. If `to` is -1, everything written from `from`
+   *   on is lost.
+   * - `unusable`: a surviving node has the records, but in a segment that the surviving metadata does not know.
    */
   readonly kind: 'truncated' | 'lost' | 'unusable'
   readonly from: number
@@ -39,7 +44,10 @@ export interface PartitionPlan {
 
 type Member = Pick<Survey, 'nodeId' | 'diskId'>
 
-/** Of two metadata logs the one that Raft would elect: it has every entry that the other one knows to be committed. */
+/**
+ * The survey of the node whose metadata log Raft would elect. That log has every entry that the others know to be
+ * committed.
+ */
 export function newestLog(surveys: readonly Survey[]): Survey {
   const [newest] = surveys.toSorted(
     (a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || a.nodeId - b.nodeId,
@@ -47,7 +55,7 @@ export function newestLog(surveys: readonly Survey[]): Survey {
   return newest as Survey
 }
 
-/** The segments about which the survivors have to be asked. */
+/** The segments for which the surviving nodes must report their replicas. */
 export function segmentsInDoubt(
   metadata: Metadata,
   ids: readonly PartitionId[],
@@ -58,12 +66,13 @@ export function segmentsInDoubt(
   return chains.filter(segment => segment.end === null || isLost(segment, context)).map(({ id }) => id)
 }
 
-/** Whether too few of the open segment's replicas are among these nodes to tell where it ends. */
+/** Whether too few of the open segment's replicas are on these nodes to determine its end offset. */
 export function lacksFenceQuorum(partition: Partition, nodes: readonly Member[]): boolean {
   const open = unsealed(partition)
-  // The takeover of its journal ends a stored segment.
+  // A diskless segment is sealed by the takeover of its journal instead.
   if (open === null || isStored(open)) return false
-  // With flush: relaxed a replica whose node crashed does not count, and a recovery that began may wait for ever.
+  // With `tidelog.flush=relaxed`, a replica whose node crashed does not count, so a failover that has begun may wait
+  // forever.
   if (open.state === 'sealing' && partition.config.flush === 'relaxed') return true
   return nodes.filter(node => isReplica(open, node)).length < fenceQuorumOf(open)
 }
@@ -73,7 +82,7 @@ export class Planner {
   readonly #survivors: readonly Survey[]
   readonly #context: ReturnType<typeof contextOf>
   readonly #held: ReadonlyMap<SegmentId, readonly (Survey['replicas'][number] & Member)[]>
-  /** Replicas of segments that were opened in the lost part of the metadata's log. */
+  /** Replicas of segments that were opened in the lost part of the metadata log. */
   readonly #unknown: ReadonlyMap<string, readonly Survey['replicas'][number][]>
   readonly #corrupt: ReadonlySet<string>
 
@@ -88,17 +97,17 @@ export class Planner {
     this.#corrupt = new Set(survivors.flatMap(({ nodeId, corrupt }) => corrupt.map(id => `${nodeId} ${id}`)))
   }
 
-  /** Whether an ordinary recovery cannot end the partition's open segment. */
+  /** Whether an ordinary failover cannot seal the partition's open segment. */
   isStuck(partition: Partition): boolean {
     return lacksFenceQuorum(partition, this.#soundFor(unsealed(partition)))
   }
 
-  /** The survivors that have no corrupt replica of it. */
+  /** The surviving nodes, except those with a corrupt replica of the segment. */
   #soundFor(segment: Segment | null): Survey[] {
     return this.#survivors.filter(({ nodeId }) => !this.#corrupt.has(`${nodeId} ${segment?.id}`))
   }
 
-  /** `mustEnd`: the open segment ends at its longest replica. */
+  /** Plans one partition. With `mustEnd`, the open segment is sealed at the end of its longest replica. */
   plan(id: PartitionId, mustEnd: boolean): PartitionPlan {
     const partition = this.#metadata.partition(id) as Partition
     const where = { topic: this.#metadata.topics.get(id.topicId)?.name ?? '', partition: id.index }
@@ -109,7 +118,7 @@ export class Planner {
       const remnant = this.#longestOf(segment)
       const from = Math.max(remnant.end, archivedEnd(segment))
       if (segment.end === null) {
-        // One replica that is the only one vouches for what it holds, even after a crash with flush: relaxed.
+        // Keep only one replica, because a sole replica is trusted even after a crash with `tidelog.flush=relaxed`.
         remnants.push({ ...remnant, nodes: remnant.nodes.slice(0, 1) })
         const hasReplica =
           remnant.nodes.length > 0 || this.#soundFor(segment).some(survivor => isReplica(segment, survivor))
@@ -129,9 +138,13 @@ export class Planner {
     return { id, remnants, losses }
   }
 
-  /** A sealed segment's replica may hold more than the segment: all that reach its end are equal. */
+  /**
+   * Finds the longest surviving replicas. A replica of a sealed segment may extend beyond its end, so all that reach
+   * the end count as equal.
+   */
   #longestOf(segment: Segment): Remnant {
-    // A disk that has rejoined is no replica, and may have the most of an open segment. A cache copy does not outlive its process.
+    // A rejoined disk is not a listed replica, but may have the most of an open segment. A cache copy does not count,
+    // because it is not valid after its process ends.
     const mayHaveRejoined = segment.end === null && this.#metadata.featureLevel >= rejoins
     const isCache = ({ nodeId }: Member) => nodeId === segment.writer && writesToCache(segment)
     const counts = (one: Member) => isReplica(segment, one) || (mayHaveRejoined && !isCache(one))

@@ -1,6 +1,7 @@
 /**
- * `tidelog cluster recover` on the node that is asked (docs/internals/decisions/0040-recover-after-a-loss.md): it asks the other survivors what
- * they hold, makes a plan, and carries it out as one command, so that a crash leaves all of it or none.
+ * Runs `tidelog cluster recover` on the node that receives the request
+ * (docs/internals/decisions/0040-recover-after-a-loss.md). The node surveys the other surviving nodes' replicas, makes
+ * a plan, and applies it as one metadata command, so that it is atomic across a crash.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
@@ -34,9 +35,9 @@ export interface RecoveryParts {
   readonly clock: Clock
   readonly random: Random
   readonly node: () => Node
-  /** All on this disk. */
+  /** All replicas on this disk. */
   readonly replicas: () => readonly RestoredSegment[]
-  /** The latest boot before this one that was registered. */
+  /** The latest earlier incarnation of this node that was registered. */
   readonly confirmed: number
   readonly isStateless: boolean
   readonly warn: (message: string) => void
@@ -45,7 +46,7 @@ export interface RecoveryParts {
 const surveyMsMax = 10_000
 const applyMsMax = 30_000
 const pollMs = 20
-/** Listed in a response; the rest is counted. */
+/** The maximum number of losses listed in a response. The rest are only counted. */
 const lossesMax = 50_000
 
 export class Recovery implements RecoveryService {
@@ -59,8 +60,8 @@ export class Recovery implements RecoveryService {
   }
 
   /**
-   * What users and ACLs are checked against. A node that starts without a controller has applied only its snapshot, which may be from
-   * before the first user: its whole log counts then.
+   * The metadata against which users and ACLs are checked. A node that starts without a controller has applied only its
+   * snapshot, which may predate the first user. Its whole log is used in that case.
    */
   get newestMetadata(): Metadata {
     const node = this.#parts.node()
@@ -69,7 +70,9 @@ export class Recovery implements RecoveryService {
     return node.metadata
   }
 
-  /** Whether this node knows the cluster's users and ACLs: one that is new has none, and would allow everything. */
+  /**
+   * Whether this node knows the cluster's users and ACLs. A node with a new disk has none, and would allow everything.
+   */
   get canAuthorize(): boolean {
     const { raft, peer } = this.#parts.node()
     return seatOf(raft.membership, peer) !== null
@@ -96,7 +99,10 @@ export class Recovery implements RecoveryService {
     }
   }
 
-  /** `isForwarded`: another survivor has authorized it, and found this node's log the newest. */
+  /**
+   * `isForwarded` means that another surviving node has authorized the request and found that this node has the newest
+   * metadata log.
+   */
   async recover(request: RecoverRequest, others: Survivors, isForwarded: boolean): Promise<RecoverResponse> {
     if (!isForwarded && !this.canAuthorize) {
       return refusalOf('this node has a new data directory; ask a node that still has its data')
@@ -132,7 +138,7 @@ export class Recovery implements RecoveryService {
       const response = isForwarded ? null : await others.askNode(source, recoverClusterApi, request, 2 * applyMsMax)
       return response ?? refusalOf(`node ${source} has the newest metadata, and did not respond; try again`)
     }
-    // From here on nothing waits until the command is in the log.
+    // There is no `await` from here until the command is in the log.
     const survivors = surveys.filter(isKnown)
     const { membership, leader } = node.raft
     const voting = survivors.filter(one => isVoter(membership, one)).length
@@ -141,7 +147,8 @@ export class Recovery implements RecoveryService {
     }
     if (!isKnown(node.peer)) return refusalOf(`the newest metadata does not know the disk of node ${source}`)
     const planner = new Planner(metadata, survivors)
-    // A survivor may have lost unsynced records in a crash, and then it takes no part in an ordinary recovery.
+    // With relaxed flushing, a surviving node may have lost unsynced records in a crash, and then cannot take part in
+    // an ordinary failover.
     const mustEnd = (partition: Partition) => partition.config.flush === 'relaxed' || planner.isStuck(partition)
     const plans = ids.map(id => planner.plan(id, mustEnd(metadata.partition(id) as Partition)))
     const response = responseOf(metadata, source, survivors, plans)
@@ -169,7 +176,8 @@ export class Recovery implements RecoveryService {
       leaderEpoch,
       nowMs,
     }
-    // The controller promotes as many of the others as are needed, when they have caught up.
+    // Only this node votes at first. The controller promotes as many of the others as are needed once they have caught
+    // up.
     const membership = survivors
       .map(
         ({ nodeId, diskId }) => ({ nodeId, diskId, role: nodeId === response.source ? 'voter' : 'learner' }) as const,
@@ -247,15 +255,15 @@ export class Recovery implements RecoveryService {
     return response
   }
 
-  // ── both
+  // ── shared by both kinds of recovery
 
-  /** Of those that respond. */
+  /** Returns the surveys of the nodes that respond. */
   async #surveyAll(nodes: readonly { readonly nodeId: NodeId }[], asked: SurveyRequest, others: Survivors) {
     const surveys = await Promise.all(nodes.map(({ nodeId }) => others.askNode(nodeId, surveyApi, asked, surveyMsMax)))
     return surveys.filter(survey => survey !== null)
   }
 
-  /** With every entry of this node's log applied, committed or not. */
+  /** The metadata with every entry of this node's log applied, committed or not. */
   #metadataOfLog(): Metadata {
     const end = this.#logEnd
     if (this.#ofLog?.end !== end) this.#ofLog = { end, metadata: metadataAtStart(this.#parts.node().log, []) }

@@ -1,6 +1,6 @@
 /**
- * A node that was restored from a backup, in a cluster whose metadata may come from an older or a newer backup of another node. It
- * corrects what the metadata says of its replicas, and logs which records are missing.
+ * Handles a node that was restored from a backup, in a cluster whose metadata may come from an older or newer backup of
+ * another node. It corrects the metadata about this node's replicas, and logs which records are missing.
  */
 import type { RestoredSegment } from '../../chain/events.ts'
 import { archivedEnd, isReplica, leaderEpochsOfLife, type PartitionId, partitionKey } from '../../chain/segment.ts'
@@ -14,7 +14,7 @@ import { untilDecided } from '../api/until-decided.ts'
 export interface RestoredNodeParts {
   readonly clock: Clock
   readonly node: () => Pick<Node, 'metadata' | 'peer'>
-  /** All on this disk, at this moment. */
+  /** All replicas that are currently on this disk. */
   readonly replicas: () => readonly RestoredSegment[]
   readonly propose: (command: Command) => Promise<Outcome>
   readonly warn: (message: string) => void
@@ -30,23 +30,23 @@ interface BackedUp {
 
 interface Correction {
   readonly command: Command
-  /** What is given up if this was the last complete replica. */
+  /** The records that are lost if this was the last complete replica. */
   readonly loss: string | null
 }
 
 const lookMs = 1000
 const othersMs = 1000
 const proposalsMax = 64
-/** In one line of the log. */
+/** The maximum number of items named in one log line. */
 const namedMax = 50
 
 export class RestoredNode {
   readonly #parts: RestoredNodeParts
-  /** Those of which it is not known yet where they go on. */
+  /** The partitions whose first offset in the new generation is not known yet. */
   #pending: readonly BackedUp[]
   #timer: Timer | null = null
 
-  /** `own`: the metadata of this backup. */
+  /** `own` is the metadata in this node's backup. */
   constructor(parts: RestoredNodeParts, own: Metadata) {
     this.#parts = parts
     const held = parts.replicas().filter(({ base, end }) => end > base)
@@ -61,7 +61,10 @@ export class RestoredNode {
     )
   }
 
-  /** When the new life has begun. False where a node of an earlier release is in the way: the next start tries again. */
+  /**
+   * Corrects the metadata once the new generation has begun. Returns false if a node of an earlier release prevents
+   * that; the next start tries again.
+   */
   async reconcile(): Promise<boolean> {
     const { clock, warn } = this.#parts
     this.#look()
@@ -73,7 +76,8 @@ export class RestoredNode {
       lost,
     )
     if (first.some(isShort)) {
-      // Other nodes record their whole replicas meanwhile, and this one may get from them what it lacks.
+      // Give other nodes time to record their complete replicas, from which this node may then get the records that it
+      // lacks.
       await sleep(clock, othersMs)
       isDone = await this.#record(this.#corrections(), lost)
     }
@@ -83,7 +87,7 @@ export class RestoredNode {
     return isDone
   }
 
-  /** Adds to `lost` what is given up by that. */
+  /** Proposes the corrections, and adds the records that they give up to `lost`. */
   async #record(corrections: readonly Correction[], lost: string[]): Promise<boolean> {
     const { clock, propose } = this.#parts
     let isDone = true
@@ -103,7 +107,10 @@ export class RestoredNode {
     this.#pending = []
   }
 
-  /** Sealed segments of which this disk has less than the metadata says, or all although the metadata does not say so. */
+  /**
+   * Corrections for sealed segments of which this disk has less than the metadata says, or a complete replica that the
+   * metadata does not list as complete.
+   */
   #corrections(): Correction[] {
     const { metadata, peer: replica } = this.#parts.node()
     const held = new Map(this.#parts.replicas().map(one => [one.segment, one]))
@@ -124,7 +131,10 @@ export class RestoredNode {
     )
   }
 
-  /** A partition goes on at the base of its first segment with a leader epoch of the new life. */
+  /**
+   * Logs the backed-up records that the cluster continued without. A partition continues at the base offset of its
+   * first segment with a leader epoch of the new generation.
+   */
   #look(): void {
     const { metadata } = this.#parts.node()
     const missing: string[] = []

@@ -1,7 +1,8 @@
 /**
- * The first start after `tidelog rejoin` (docs/internals/decisions/0074-a-refused-disk-rejoins.md). The node knows the current metadata, and
- * its chain has not begun, so none of its files has been cut or deleted yet. It records the replicas that the cluster lacks, and saves
- * records whose offsets were given out again to files. Every step may be repeated.
+ * Runs at the first start after `tidelog rejoin` (docs/internals/decisions/0074-a-refused-disk-rejoins.md). The node
+ * has the current metadata, but its chain has not started, so none of its files has been truncated or deleted yet. It
+ * records in the metadata the replicas that the cluster lacks. Records whose offsets have been reused are saved to
+ * separate files. Every step is idempotent.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
@@ -27,7 +28,7 @@ export interface TakeBackParts {
   readonly disk: Disk
   readonly node: Node
   readonly copies: Pick<StoredCopies, 'restored' | 'find'>
-  /** The disk has all that was acknowledged in segments that this incarnation, or an earlier one, wrote. */
+  /** The disk has every acknowledged record of the segments that this or an earlier incarnation wrote. */
   readonly wholeThrough: number
   readonly warn: (message: string) => void
 }
@@ -68,7 +69,10 @@ export async function takeBack(parts: TakeBackParts): Promise<void> {
   }
 }
 
-/** `for recovery`: an operator decides where the segment ends, and `cluster recover --topic` counts this replica. */
+/**
+ * The command that offers a replica to the cluster, or null if the cluster does not need it. `for recovery` means that
+ * an operator must decide where the segment ends, and `cluster recover --topic` will count this replica.
+ */
 function offerOf({ node, wholeThrough }: TakeBackParts, copy: RestoredSegment): Command | 'for recovery' | null {
   const { metadata, peer: replica } = node
   const partition = metadata.partition(copy.partition)
@@ -84,7 +88,7 @@ function offerOf({ node, wholeThrough }: TakeBackParts, copy: RestoredSegment): 
   if (segment.state !== 'sealed' || isArchived(segment) || copy.end <= archivedEnd(segment)) return null
   const isWhole = copy.end >= segment.end
   if (isGivenUp(segment) || (!isWhole && isLost(segment, metadata))) return command
-  // A node that is down may never return.
+  // Only live nodes count, because a node that is down may never return.
   const isServed = otherHolders(metadata.nodes, segment, replica.nodeId).some(nodeId => node.isLive(nodeId))
   return isWhole && !isServed ? { do: 'addReplica', ...about } : null
 }
@@ -99,7 +103,10 @@ async function raiseLevel({ clock, node }: TakeBackParts): Promise<void> {
   )
 }
 
-/** From this offset on, the log does not have the records of the replica, and neither retention nor compaction has removed them. */
+/**
+ * The offset from which the replica has records that the partition's log lacks, other than those removed by retention
+ * or compaction. Returns `end` if there are none.
+ */
 function firstLeftOver(partition: Partition | null, { segment: id, base, end }: RestoredSegment): Offset {
   if (partition === null || end <= partition.logStartOffset) return end
   const segment = partition.chain.find(one => one.id === id)
@@ -109,7 +116,7 @@ function firstLeftOver(partition: Partition | null, { segment: id, base, end }: 
   return successor !== undefined && isRewrite(successor) ? end : base
 }
 
-/** In the format of Kafka's segment files. */
+/** Saves the records in the format of Kafka's segment files. */
 async function saveRecords({ disk, copies }: TakeBackParts, held: RestoredSegment, first: Offset, path: string) {
   const { log, copy } = copies.find(held.segment) as NonNullable<ReturnType<StoredCopies['find']>>
   await disk.makeDirectory(leftOverFolder)

@@ -1,6 +1,7 @@
 /**
- * The newest sealed segment outlives the log start, for the producer state at its end (`cluster/chain-changes.ts`). In a partition that has
- * gone quiet no later one takes its place, so its records have to leave the object store in another way:
+ * Removes the expired records of a partition's newest sealed segment from the object store. That segment is kept even
+ * below the log start offset, for the producer state at its end (`cluster/chain-changes.ts`). In an idle partition no
+ * later segment replaces it, so its records are removed in one of two ways:
  *
  *     its replicas have that state ──► forgetArchive
  *     only the store has it        ──► an object with that state and an empty batch replaces it
@@ -20,7 +21,10 @@ export interface Expired {
   readonly isOnDisks: boolean
 }
 
-/** Null unless the store has records of that segment, and all of them are below the log start. */
+/**
+ * Null unless the object store has records of the newest sealed segment, and all of them are below the log start
+ * offset.
+ */
 export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Partition): Expired | null {
   const segment = chain.findLast(({ end }) => end !== null)
   if (segment?.state !== 'sealed' || segment.archive.length === 0 || isGivenUp(segment)) return null
@@ -31,11 +35,11 @@ export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Pa
   return isOnDisks || isArchived(segment) ? { segment, isOnDisks } : null
 }
 
-/** While a node of an earlier release lacks the command, the records stay. */
+/** The records stay while a node runs an earlier release that lacks the necessary command. */
 export const mayErase = (metadata: Metadata, { isOnDisks }: Expired): boolean =>
   outdatedNodes(metadata, isOnDisks ? untiering : diskless).length === 0
 
-/** They cover the segment's offsets, as compaction does where it leaves no record. */
+/** Empty batches that cover the segment's offsets, as compaction writes them where it leaves no record. */
 export function* emptyBatchesOf({ base, end, leaderEpoch }: Segment): Generator<Buffer> {
   for (let from: number = base; end !== null && from < end; from += batchOffsetsMax) {
     const lastOffsetDelta = Math.min(end - from, batchOffsetsMax) - 1

@@ -1,29 +1,32 @@
 /**
- * Which stored segments of a partition become one, by arithmetic alone. A thin partition gets a small segment about every hour, and each
- * costs metadata on every node.
+ * Decides which diskless segments of a partition are merged, from their metadata alone. A low-traffic partition gets a
+ * small segment about every hour, and each costs metadata on every node.
  *
- * Neighbours form a run as long as they fit together. A run that cannot grow is merged whole. In one that can, the new segments are merged
- * when there are enough of them. So a record is mostly rewritten once or twice.
+ * Adjacent segments form a run as long as they fit into one merged segment. A run that cannot grow any more is merged
+ * whole. In a run that can, the new segments are merged once there are enough of them. So a record is usually rewritten
+ * only once or twice.
  */
 import { isArchived, isGivenUp, isStored, type Partition, type SealReason, type Segment } from '../../chain/segment.ts'
 import { isShared } from '../../cluster/archived-segments.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 
 export interface MergeRules {
-  /** Between the oldest and the newest record of a merged segment. */
+  /** The maximum time between the oldest and the newest record of a merged segment. */
   readonly spanMs: number
   readonly bytesMax: number
   readonly offsetsMax: number
 }
 
-/** A larger segment is worth its place in the metadata. */
+/** A segment of this size or more justifies its metadata and is not merged. */
 const smallBytesMax = 8 << 20
 export const mergedBytesMax = 2 * smallBytesMax
 const newSegmentsMax = 16
-/** Retention deletes whole segments, so a merge delays it: by this part of its limit at most. */
+/**
+ * Retention deletes whole segments, so a merge delays it. The delay is at most this fraction of the retention limit.
+ */
 const retentionShare = 1 / 14
 
-/** No merged segment is larger or older than the topic lets a segment become. */
+/** A merged segment respects the topic's limits on segment size and age. */
 export function mergeRulesOf(settings: TopicSettings): MergeRules {
   const { deletesOld, compacts, retentionMs, retentionBytes, segmentMs, segmentBytes, segmentRecords } = settings
   const shareOf = (limit: number) => (deletesOld && limit >= 0 ? limit * retentionShare : Number.POSITIVE_INFINITY)
@@ -35,18 +38,19 @@ export function mergeRulesOf(settings: TopicSettings): MergeRules {
   }
 }
 
-/** The oldest run that is due; null where there is none. */
+/** The oldest run of segments that is due for a merge; null if there is none. */
 export function nextMerge({ chain, logStartOffset }: Partition, rules: MergeRules): readonly Segment[] | null {
   const newest = chain.findLastIndex(({ end }) => end !== null)
   const isAtRest = (one: Segment) =>
     one.state === 'sealed' && isStored(one) && isArchived(one) && !isGivenUp(one) && (one.end ?? 0) > logStartOffset
   for (let first = 0, end = 1; first <= newest; first = end++) {
     if (!isAtRest(chain[first]!)) continue
-    // The newest sealed segment is left to consumers, who read it from its cache copy.
+    // The newest sealed segment is not merged, because consumers read it from its cache copy.
     const run = new Run(chain, first, rules)
     while (end < newest && isAtRest(chain[end]!) && run.takes(end)) end++
     const segments = chain.slice(first, end)
-    // Its journal's shared objects stay until the last range has left them.
+    // Always rewrite segments with ranges in a journal's shared objects, because those objects stay until no segment
+    // uses them.
     if (segments.some(({ archive }) => archive.some(isShared))) return segments
     const next = chain[end]
     const mayGrow = next !== undefined && isStored(next) && run.takes(end)
@@ -73,7 +77,7 @@ class Run {
     this.#oldestMs = this.#newestMs = this.#first.maxTimestamp
   }
 
-  /** Adds the segment at that place of the chain, the next one, if it fits. */
+  /** Adds the segment at index `at` of the chain, which must be the next one, if it fits. */
   takes(at: number): boolean {
     const { spanMs, bytesMax, offsetsMax } = this.#rules
     const first = this.#first
@@ -88,7 +92,8 @@ class Run {
       this.#bytes + bytes <= bytesMax &&
       (end ?? base) - first.base <= offsetsMax &&
       endedMs - first.createdAtMs <= spanMs &&
-      // Without timestamps a segment's age counts from its end, and an older timestamp beside it would delete it early.
+      // Do not mix segments with and without timestamps. One without them ages from its seal time, and an older
+      // timestamp merged into it would have it deleted early.
       maxTimestamp < 0 === first.maxTimestamp < 0 &&
       newestMs - oldestMs <= spanMs
     if (!fits) return false
@@ -99,7 +104,7 @@ class Run {
   }
 }
 
-/** What the record says of the others would be lost in a merge. */
+/** Whether a segment may be merged: it is small, and its seal reason carries no information that a merge would lose. */
 const isPlain = ({ bytes, sealReason }: Segment) => bytes < smallBytesMax && !telling.has(sealReason)
 
 const telling = new Set<SealReason>(['compaction', 'forced recovery', 'given up'])

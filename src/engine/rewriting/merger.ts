@@ -1,7 +1,7 @@
 /**
- * Rewrites runs of small stored segments, and those that a takeover has left in shared objects, into objects of their own
- * (`merge-policy.ts`). Each partition's leader does it, for a few partitions at a time. Every batch stays as it is.
- * It also takes the last expired records of a partition out of the store (`expired.ts`).
+ * Rewrites runs of small diskless segments, and segments that a takeover has left in shared objects, into their own
+ * objects (`merge-policy.ts`). Each partition's leader does this, for a few partitions at a time. Batches are copied
+ * unchanged. It also removes a partition's last expired records from the object store (`expired.ts`).
  */
 
 import { InvariantViolation } from '../../base/invariant.ts'
@@ -20,7 +20,7 @@ import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
 import { Rewrite, type RewriteParts, rewriteStore } from './rewrite.ts'
 import { StoreReads } from './store-reads.ts'
 
-/** Each has one request under way and one object in memory. Uploads share the same eight connections. */
+/** Each merge has one request in flight and one object in memory. Merges share eight connections with uploads. */
 const partitionsAtOnce = 4
 const failedAgainMs = 60_000
 const damagedAgainMs = 3_600_000
@@ -34,12 +34,15 @@ export class Merger implements ArchiveTask {
   readonly name = 'merging segments in the object store'
   readonly #parts: RewriteParts
   readonly #settingsOf: (topic: Topic) => TopicSettings
-  /** Records in which nothing is due under these settings, however much time passes. */
+  /** Partition records in which no merge can become due under these settings, however much time passes. */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
   readonly #postponed = new WeakMap<PartitionStore, number>()
   #isStoreAway = false
 
-  /** `settingsOf`: as configured. The topic's own settings have the short `segment.ms` with which its segments reach the store. */
+  /**
+   * `settingsOf` returns a topic's settings as configured. `Topic.settings` instead has the shortened `segment.ms` that
+   * gets its segments uploaded soon.
+   */
   constructor(parts: RewriteParts, settingsOf: (topic: Topic) => TopicSettings) {
     this.#parts = parts
     this.#settingsOf = settingsOf
@@ -81,7 +84,7 @@ export class Merger implements ArchiveTask {
     } catch (error) {
       if (error instanceof Unwanted) return
       if (isClosed(error) || error instanceof InvariantViolation || !(error instanceof Error)) throw error
-      // That is told of elsewhere, and the next look tries again.
+      // Store outages are reported separately, and the next scan retries.
       if (isStoreError(error)) {
         this.#isStoreAway = true
         return
@@ -118,5 +121,8 @@ export class Merger implements ArchiveTask {
   }
 }
 
-/** Until then a new leader asks for the producers by the id of the newest sealed segment. */
+/**
+ * Until a new leader has the producer state, it requests it by the id of the newest sealed segment, so that segment
+ * must not be replaced.
+ */
 const knowsProducers = (partition: PartitionStore) => partition.isReady && partition.lastStableOffset !== null

@@ -1,9 +1,9 @@
 /**
- * One new segment in the object store, for compaction and for the merger:
+ * Writes one new segment to the object store, for compaction and for the merger:
  *
  *     batches ──► objects, each put and read back ──► rewriteSealed ──► the old objects are condemned (`tiering/cleaner.ts`)
  *
- * Until the command nothing has changed for anybody. One object is in memory at a time, and nothing is on a disk.
+ * Nothing visible changes before the command. One object is in memory at a time, and nothing is written to a disk.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -21,18 +21,21 @@ import { type ArchiveParts, decided } from '../tiering/parts.ts'
 import type { StoreReads } from './store-reads.ts'
 
 export interface RewriteParts extends ArchiveParts {
-  /** This cluster may put objects into the store. */
+  /** Whether this cluster may write to the object store. */
   readonly isOpen: () => boolean
   readonly pace: Pace
 }
 
 export type RewriteStore = Pick<ObjectStore, 'get' | 'put' | 'remove'>
 
-/** A rewrite can be done later, and other work may wait behind it: it does not sit out an outage. */
+/**
+ * The longest retry backoff. A rewrite gives up during an outage, because it can be done later and other work may be
+ * queued behind it.
+ */
 const retryMsMax = 2000
-/** Before the record is looked at again that others have changed. */
+/** The delay before a retry after the partition's metadata record has changed concurrently. */
 const staleMs = 50
-/** Of `add`, so that the event loop is held for a millisecond or so. */
+/** `add` yields after this many batches, so that it blocks the event loop for only about a millisecond. */
 const batchesPerTurn = 2000
 
 export function rewriteStore({ storeFor, life }: ArchiveParts): RewriteStore {
@@ -63,7 +66,7 @@ export class Rewrite {
   readonly #run: Run
   readonly #old: readonly SegmentId[]
   readonly #archive: ArchivedRange[] = []
-  /** Of objects that no command names, and none that is still on its way. */
+  /** The keys of uploaded objects that no applied or pending command refers to. `end` deletes them. */
   #unnamed: string[] = []
   #name: ObjectName
   #writer: PartitionObjectWriter
@@ -80,7 +83,10 @@ export class Rewrite {
     this.#writer = this.#writerAt(run.segments[0]!.base)
   }
 
-  /** Whole batches that go on where the last ones ended. Their memory is kept. */
+  /**
+   * Appends whole batches that continue where the previous ones ended. The buffer is retained, so the caller must not
+   * reuse it.
+   */
   async add(batches: Buffer): Promise<void> {
     for (let from = 0; from < batches.length; ) {
       if (this.#writer.bytes >= this.#run.objectBytes) await this.#put(null)
@@ -99,8 +105,8 @@ export class Rewrite {
   }
 
   /**
-   * Puts the new segment in the place of the old ones; false where it did not come to that. `cleanedTo` is null for a merge. `isWanted` is
-   * asked about each version of the record for which the command is proposed.
+   * Replaces the old segments with the new one, and returns whether that happened. `cleanedTo` is null for a merge.
+   * `isWanted` is checked for each version of the partition's record for which the command is proposed.
    */
   async replace(cleanedTo: Offset | null, isWanted: (record: Partition) => boolean): Promise<boolean> {
     const { node, life } = this.#parts
@@ -118,7 +124,8 @@ export class Rewrite {
       if (record === null) return false
       if (record.chain.some(({ archive }) => archive[0]?.object === this.#archive[0]?.object)) return true
       const areThere = old.map(one => record.chain.some(other => other.id === one && other.state === 'sealed'))
-      // A command is for one version of the record. One that was applied has left none of the old segments.
+      // The objects are unreferenced again if the proposed command can no longer apply. It applies to one version of
+      // the record only, and would have removed all old segments.
       if (record.version > proposed && areThere.includes(true)) this.#unnamed = keys
       if (areThere.includes(false) || !isWanted(record)) return false
       this.#unnamed = []
@@ -133,13 +140,18 @@ export class Rewrite {
     }
   }
 
-  /** To be called in any case. Deletes what was put in vain; the sweep finds the rest once this node has started again. */
+  /**
+   * Must always be called. Deletes the objects that were uploaded but not used; the sweep finds any others after this
+   * node's next start.
+   */
   async end(): Promise<void> {
     const keys = this.#unnamed.splice(0)
     if (keys.length > 0 && this.#parts.isOpen()) await this.#store.remove(keys).catch(() => {})
   }
 
-  /** `known`: at the segment's end, for its last object. */
+  /**
+   * Uploads the current object. `known` is the producer state at the segment's end, passed for the last object only.
+   */
   async #put(known: KnownAtEnd | null): Promise<void> {
     const { clusterId, nextMendingName, isOpen } = this.#parts
     const { partition, reads } = this.#run
@@ -160,7 +172,10 @@ export class Rewrite {
     this.#writer = this.#writerAt(part.end)
   }
 
-  /** Its directory names no segment, so that a restore never takes it for an upload: it counts only where the metadata names it. */
+  /**
+   * The object's directory names no segment, so that a restore never mistakes it for an upload. The object counts only
+   * if the metadata refers to it.
+   */
   #writerAt(base: Offset): PartitionObjectWriter {
     const { partition, segments } = this.#run
     const about = { partition, id: 0 as SegmentId, leaderEpoch: segments[0]!.leaderEpoch, base }

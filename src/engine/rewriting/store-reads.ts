@@ -1,4 +1,7 @@
-/** Reads whole segments of one partition out of the object store, for a rewrite. It goes past the block cache, which is for consumers. */
+/**
+ * Reads whole segments of one partition from the object store, for a rewrite. It bypasses the block cache, which is
+ * reserved for consumers.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { NewestMap } from '../../base/newest-map.ts'
@@ -24,9 +27,9 @@ import type { ArchiveParts } from '../tiering/parts.ts'
 
 type Answer = Awaited<ReturnType<ObjectStore['get']>>
 
-/** A takeover gives a segment 65 ranges or so. */
+/** The number of cached object directories. A takeover can leave a segment with about 65 ranges. */
 const directoriesMax = 128
-/** A store may damage a response. */
+/** A read is attempted this many times, because a store may corrupt a response. */
 const readsMax = 3
 
 export class StoreReads {
@@ -35,7 +38,10 @@ export class StoreReads {
   readonly #id: PartitionId
   readonly #directories = new NewestMap<string, ObjectPart>(directoriesMax)
   readonly #unsettled = new Set<SegmentId>()
-  /** The end of the object whose directory was fetched last. Of a small object that is all of it, and saves a request. */
+  /**
+   * The tail of the object whose directory was fetched last. For a small object that is the whole object, which saves a
+   * request.
+   */
   #tail: (Answer & { readonly key: string }) | null = null
 
   constructor(parts: Pick<ArchiveParts, 'clusterId' | 'node'>, store: Pick<ObjectStore, 'get'>, id: PartitionId) {
@@ -44,7 +50,10 @@ export class StoreReads {
     this.#id = id
   }
 
-  /** Checked batches, in order. Rejects with CORRUPT where any are lost, and with `Unwanted` where the segment is gone. */
+  /**
+   * Yields the segment's verified batches in order. Rejects with CORRUPT if any are lost, and with `Unwanted` if the
+   * segment no longer exists.
+   */
   async *batchesOf(id: SegmentId): AsyncGenerator<Buffer> {
     const segment = this.#segment(id)
     if (archivedBytes(segment) !== segment.bytes) throw lacking(segment)
@@ -67,12 +76,15 @@ export class StoreReads {
     }
   }
 
-  /** Of segments that were read: whether all their batches state their highest timestamps. */
+  /** Whether all batches of these already read segments state their true maximum timestamps. */
   areTimesSettled(ids: readonly SegmentId[]): boolean {
     return !ids.some(id => this.#unsettled.has(id))
   }
 
-  /** All that the partition knew at the segment's end. The new segment must say the same, as the next leader may go on from it. */
+  /**
+   * The complete producer state at the segment's end. The new segment must store the same state, because the next
+   * leader may continue from it.
+   */
   async producersAtEnd(id: SegmentId): Promise<ProducerState[]> {
     const segment = this.#segment(id)
     const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
@@ -89,7 +101,7 @@ export class StoreReads {
   #segment(id: SegmentId): Segment {
     const chain = this.#parts.node().metadata.partition(this.#id)?.chain
     const segment = chain?.find(one => one.id === id)
-    // Its topic may have left the store meanwhile.
+    // Tiered storage may have been disabled for the topic meanwhile.
     if (segment?.state !== 'sealed' || !isArchived(segment)) throw new Unwanted()
     return segment
   }
@@ -129,7 +141,7 @@ export class StoreReads {
       } catch (error) {
         if (!isOfObject(error)) throw error
         this.#tail = null
-        // An object that the record does not name any more may go at any time.
+        // An object that the metadata no longer refers to may be deleted at any time, which is not corruption.
         const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
         const isNamed = chain.some(one => one.state === 'sealed' && one.archive.some(range => range.object === object))
         if (!isNamed) throw new Unwanted()

@@ -1,4 +1,7 @@
-/** The controller of a stateless cluster removes nodes that stay away. They have nothing that the object store lacks, and may join again. */
+/**
+ * The controller of a stateless cluster removes nodes that stay down. They have no data that the object store lacks,
+ * and may join again.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { whyNotState } from '../../cluster/departures.ts'
 import type { Node } from '../../node/node.ts'
@@ -7,10 +10,13 @@ export const absentMs = 300_000
 const proposeMs = 5000
 
 export class AbsentNodes {
-  /** As this controller has seen it; the next one counts anew. */
+  /** Since when each node has been down, as this controller has observed it. A new controller starts counting again. */
   #downSinceMs = new Map<NodeId, number>()
 
-  /** Takes each overdue node one step further: first it is lost, then removed. A step that is not possible yet waits for the next call. */
+  /**
+   * Advances each overdue node by one step: first it is marked lost, then removed. A step that is not possible yet
+   * waits for the next call.
+   */
   check(node: Pick<Node, 'isLeader' | 'metadata' | 'request'>, monotonicMs: number, nowMs: number): void {
     const { isLeader, metadata } = node
     const down = isLeader ? [...metadata.nodes].filter(([, { isUp }]) => !isUp) : []

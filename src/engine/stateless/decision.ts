@@ -1,9 +1,10 @@
 /**
- * What a stateless node without a controller does: join the nodes that have one, restart the cluster from the object store, or wait.
+ * Decides what a stateless node without a controller does: join the nodes that have one, restart the cluster from the
+ * object store, or wait.
  *
- * A restart fences every older era, so a wrong decision costs a pause and no record. The rules only have to make restarts rare, and let
- * one happen whenever a majority of the founders (`--peers`) can reach each other and no controller writes to the store. Founders
- * that the cluster has removed are not waited for.
+ * A restart fences every older era, so a wrong decision costs a pause but loses no record. The logic only has to make
+ * restarts rare, and allow one whenever a majority of the founders (`--peers`) can reach each other and no controller
+ * writes to the store. Founders that the cluster has removed are not waited for.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Neighbor, StatelessFacts } from '../../io/network.ts'
@@ -12,7 +13,7 @@ import { nodesText } from '../recovery/majority-watch.ts'
 
 /** Without a controller for this long, a node is overdue: no election takes that long. */
 export const overdueMs = 10_000
-/** Running nodes that are not founders connect within this time, and say whether they have a controller. */
+/** Running nodes that are not founders connect within this time, and report whether they have a controller. */
 export const listenMs = 2000
 
 /** The newest era of the cluster in the store. */
@@ -28,13 +29,16 @@ export interface Situation {
   readonly waitedMs: number
   /** The nodes of `--peers`; only they restart a cluster. */
   readonly founders: readonly NodeId[]
-  /** The nodes that the cluster has removed, as far as this one has read that in the store. */
+  /** The nodes that the cluster has removed, as far as this node has read that from the store. */
   readonly removed: readonly NodeId[]
   /** The other nodes that respond. */
   readonly neighbors: readonly Neighbor[]
   /** Null for an empty store. */
   readonly stored: StoredCluster | null
-  /** The heartbeat of that era has stopped (`objects/heartbeat.ts`), or the operator has said not to wait for that. */
+  /**
+   * Whether the heartbeat of that era has stopped (`objects/heartbeat.ts`), or the operator has chosen not to wait for
+   * that.
+   */
   readonly isSilent: boolean
 }
 
@@ -71,8 +75,9 @@ type Other = StatelessFacts & { readonly nodeId: NodeId }
 const wayOut = 'start the nodes that are left with --node-id and a --peers list of just those nodes'
 
 /**
- * A majority of the founders that are left; or half of them, if removed ones that are back make that a majority of all. Any two such
- * groups share a node, so two sides of a network partition cannot both restart the cluster.
+ * Whether enough founders are present for a restart. That takes a majority of the founders that were not removed, or
+ * exactly half of them if removed founders that have returned make it a majority of all founders. Any two such groups
+ * share a node, so two sides of a network partition cannot both restart the cluster.
  */
 function hasQuorum(founders: readonly NodeId[], left: readonly NodeId[], absent: readonly NodeId[]): boolean {
   const absentLeft = absent.filter(id => left.includes(id)).length
@@ -101,7 +106,7 @@ function restartOrWait(situation: Situation, others: readonly Other[]): Decision
   const mayElect = [self, ...others].some(isElecting) || (absent.length > 0 && !present.some(one => one.isOverdue))
   if (mayElect || (stored !== null && waitedMs < listenMs))
     return wait('the other nodes may still have or elect a controller')
-  // Two clusters that share a store would take it from each other in turns.
+  // A fenced node never restarts the cluster, or two clusters that share a store would keep taking it from each other.
   const candidates = present.filter(({ phase }) => phase !== 'fenced').map(one => one.nodeId)
   if (candidates.length === 0) return wait(standingDown)
   const first = Math.min(...candidates)

@@ -1,6 +1,7 @@
 /**
- * The data directory of a stateless node. It holds nothing that the object store lacks, so the node may empty it. Its identity says so:
- * a directory without that mark may hold the only replica of a record, and is never emptied.
+ * The data directory of a stateless node. It holds nothing that the object store lacks, so the node may empty it. The
+ * identity file marks the directory as stateless. A directory without that mark may hold the only replica of a record,
+ * and is never emptied.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { discardedEra, loadIdentity, type NodeIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
@@ -9,7 +10,7 @@ import type { Disk } from '../../io/disk.ts'
 const ownFolders = /^(?:journal|topics|cache|kept)$/
 const ownFiles = /^(?:metadata|peers|checkpoint\.\d+)(?:\.tmp)?$/
 
-/** Null for an empty directory. Throws `CONFIG` for that of an ordinary node. */
+/** Returns null for an empty directory. Throws `CONFIG` for the directory of a node that is not stateless. */
 export async function statelessIdentity(disk: Disk): Promise<NodeIdentity | null> {
   const identity = await loadIdentity(disk)
   if (identity !== null && identity.statelessEra !== notStateless) return identity
@@ -22,7 +23,10 @@ export async function statelessIdentity(disk: Disk): Promise<NodeIdentity | null
   )
 }
 
-/** Marked first and its identity last: a start that finds it half empty goes on emptying it. Other people's files stay. */
+/**
+ * First marks the identity as discarded and deletes it last, so that a start that finds the directory half empty
+ * finishes the job. Files that tidelog did not create are kept.
+ */
 export async function emptyDirectory(disk: Disk): Promise<void> {
   const identity = await statelessIdentity(disk)
   if (identity !== null) await saveIdentity(disk, { ...identity, statelessEra: discardedEra })
@@ -38,7 +42,7 @@ export async function emptyDirectory(disk: Disk): Promise<void> {
 
 async function removeFolder(disk: Disk, path: string): Promise<void> {
   for (const name of await disk.list(path)) {
-    // A disk does not say which of its entries are folders.
+    // `Disk.list` does not say which entries are folders, so try each as a file first.
     await disk.remove(`${path}/${name}`).catch(() => removeFolder(disk, `${path}/${name}`))
   }
   await disk.removeDirectory(path)

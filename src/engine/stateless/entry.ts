@@ -1,10 +1,11 @@
 /**
- * How a stateless node gets into its cluster, before its engine opens:
+ * Brings a stateless node into its cluster, before its engine opens:
  *
- *     directory of the newest era ──► go on with it
- *     older, discarded or empty   ──► empty it ──► ask the others and the store ──► join, or restart the cluster from the store
+ *     directory of the newest era ──► continue with it
+ *     older, discarded or empty   ──► empty it ──► query the others and the store ──► join, or restart the cluster from the store
  *
- * A new cluster is a restart from an empty snapshot. A directory therefore never belongs to a cluster that its store lacks.
+ * A new cluster is a restart from an empty snapshot. A directory therefore never belongs to a cluster that its store
+ * lacks.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -26,33 +27,35 @@ import { RemovedNodes } from './removed-nodes.ts'
 import { findCluster, foundCluster, mustBeStateless, storedCluster } from './store.ts'
 
 /**
- * Why a running node gives up its directory. `fenced`: it had a controller, and the cluster was restarted all the same. `older`: the
- * store has more of this era than the controller, as after a start from a backup. `silent`: its era has no controller any more,
- * and the node has watched the store for that. `outdated`: any other reason.
+ * Why a running node discards its directory:
+ * - `fenced`: the node had a controller, but the cluster was restarted anyway.
+ * - `older`: the store has newer metadata of this era than the controller, as after a start from a backup.
+ * - `silent`: the node's era has no controller any more, and the node has seen its heartbeat in the store stop.
+ * - `outdated`: any other reason.
  */
 export type Discard = 'outdated' | 'fenced' | 'older' | 'silent'
 
 export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
   readonly store: ObjectStore
-  /** The store without retries, once `store` has them. */
+  /** The store without retries. Set when `store` has been wrapped with retries. */
   readonly racing?: ObjectStore
   readonly nodeId: NodeId
   /** Null for a standalone node. */
   readonly neighbors: Neighbors | null
-  /** The cluster's id as the operator gave it, for a store with several. */
+  /** The cluster id that the operator gave, to choose among several clusters in the store. */
   readonly named: string | null
-  /** Set by the previous run of this process. */
+  /** Set if the node has just discarded its directory within this process. */
   readonly discard: Discard | null
-  /** It restarts the cluster without waiting for the store to be silent. */
+  /** If true, the node restarts the cluster without waiting for the heartbeat in the store to stop. */
   readonly takesOver: boolean
   readonly clock: Clock
   readonly signal: AbortSignal
   readonly info: (message: string) => void
-  /** What the node waits for, at each change. */
+  /** Called with the reason for waiting, each time that it changes. */
   readonly onWait: (until: string) => void
 }
 
-/** With `join` the directory is empty, and the node still has to become a member. */
+/** With `join`, the directory is empty and the node has yet to join the cluster. */
 export type Entry = { readonly identity: NodeIdentity } | { readonly join: StoredCluster }
 
 /** `directStore` makes each request once, as the heartbeat needs. */
@@ -61,7 +64,7 @@ type Parts = EntryParts & { readonly directStore: ObjectStore }
 const roundMs = 200
 const storeRetryMsMax = 1000
 
-/** Rejects with the reason of `signal`, and with `CONFIG` for what an operator has to correct. */
+/** Rejects with the abort reason of `signal`, or with `CONFIG` for a problem that an operator must correct. */
 export async function enterStateless(given: EntryParts): Promise<Entry> {
   const parts = withRetries(given)
   const { disk, store, neighbors, discard, named, info } = parts
@@ -88,7 +91,10 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
   return { identity: await restart(parts, clusterId) }
 }
 
-/** A standalone node has no cluster to join. If it waited on, it would take the store at the next pause of the cluster that runs. */
+/**
+ * Waits until the cluster's heartbeat has stopped, and throws if the cluster is running. A standalone node cannot join
+ * it, and if it kept waiting it would take over the store at that cluster's next pause.
+ */
 async function mustFallSilent({ store, clock, signal, onWait }: Parts, clusterId: ClusterId): Promise<void> {
   let watch = new HeartbeatWatch(store, clock, await storedCluster(store, clusterId))
   for (; (await watch.look()) !== 'running'; await sleep(clock, lookMs)) {
@@ -106,7 +112,7 @@ async function mustFallSilent({ store, clock, signal, onWait }: Parts, clusterId
   )
 }
 
-/** For a node that knows its id; a node with `--join` gets it from the cluster. */
+/** Creates the identity of a node that knows its id. A node with `--join` gets its id from the cluster instead. */
 export async function identityOf(
   entry: Entry,
   { disk, random, nodeId }: Pick<EntryParts, 'disk' | 'random' | 'nodeId'>,
@@ -148,7 +154,7 @@ class EmptyNode {
   #clusterId: ClusterId | null
   #stored: StoredCluster | null = null
   #heartbeat: HeartbeatWatch | null = null
-  /** Other nodes have run the cluster. This one may join them, and never restarts the cluster. */
+  /** Whether other nodes have taken over the cluster. This node may then join them, but never restarts the cluster. */
   #isFenced: boolean
   #hasAskedStore = false
   #sinceMs: number
@@ -182,7 +188,7 @@ class EmptyNode {
       try {
         return { identity: await restart(this.#parts, this.#clusterId) }
       } catch (error) {
-        // Another node has claimed an era at the same time. The two try again at different times.
+        // Another node has claimed an era at the same time. A random delay makes the two retry at different times.
         if (!(error instanceof TidelogError && error.code === 'REFUSED')) throw error
         warn(error.message)
         this.#sinceMs = clock.monotonicMs() + (listenMs * (random.bytes(1)[0] as number)) / 256
@@ -191,7 +197,10 @@ class EmptyNode {
     }
   }
 
-  /** The store is asked after the neighbors, so it has every era that they name. A node that only waits rarely asks it again. */
+  /**
+   * Queries the store after the neighbors, so that the store has every era that they report. A node that is only
+   * waiting rarely queries the store again.
+   */
   async #decide(): Promise<Decision> {
     const { nodeId, clock, store, named } = this.#parts
     const { founders } = this.#neighbors
@@ -209,7 +218,7 @@ class EmptyNode {
       const ofStore = { stored, isSilent, removed: this.#removed.nodeIds }
       return decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, neighbors, ...ofStore })
     }
-    // The restart by another node is given time to show.
+    // Restart the wait, to give another node's restart time to complete.
     if (neighbors.some(({ stateless }) => stateless?.phase === 'restoring')) this.#sinceMs = clock.monotonicMs()
     const before = this.#stored?.era ?? 0
     const isAhead = neighbors.some(({ stateless }) => (stateless?.era ?? 0) > before)
@@ -225,13 +234,16 @@ class EmptyNode {
     return decideNow()
   }
 
-  /** The watch runs beside the other waits, so it adds little to a restart. */
+  /**
+   * Whether the heartbeat in the store has stopped. It is watched concurrently with the other waits, so it adds little
+   * to a restart.
+   */
   async #isSilent(neighbors: readonly Neighbor[]): Promise<boolean> {
     const { store, clock, nodeId, takesOver } = this.#parts
     const stored = this.#stored
     if (stored === null || takesOver) return true
     const mayRestart = this.#neighbors.founders.includes(nodeId) || stored.era === this.#olderEra
-    // That heartbeat is no stranger's.
+    // A restoring neighbor writes the heartbeat, so it does not indicate a foreign cluster.
     const isOfNeighbor = neighbors.some(({ stateless }) => stateless?.phase === 'restoring')
     if (this.#isFenced || !mayRestart || isOfNeighbor) {
       this.#heartbeat = null
@@ -253,7 +265,7 @@ class EmptyNode {
   }
 }
 
-/** `stored`: null for an empty store. */
+/** Restarts the cluster from the store, or founds one if `stored` is null because the store is empty. */
 async function restart(parts: Parts, stored: ClusterId | null): Promise<NodeIdentity> {
   const { store, disk, random, clock, nodeId, info } = parts
   const clusterId = stored ?? randomId(random)
@@ -265,7 +277,7 @@ async function restart(parts: Parts, stored: ClusterId | null): Promise<NodeIden
     isWhole = false
     parts.warn(message)
   }
-  // A restore may take longer than others wait for a heartbeat.
+  // Keep the heartbeat going, because a restore may take longer than other nodes wait for one.
   let beating: Timer | undefined
   const onClaimed = (era: number) => {
     beating = keepBeating({ store: parts.directStore, clock, nodeId }, { clusterId, era })

@@ -1,4 +1,7 @@
-/** The nodes that the cluster has removed, by its metadata in the store. A node without a controller cannot know that from its disk. */
+/**
+ * The nodes that the cluster has removed, according to its metadata in the object store. A node without a controller
+ * cannot learn that from its own disk.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Neighbor } from '../../io/network.ts'
@@ -7,7 +10,10 @@ import { newestSnapshot } from '../../objects/cluster-kinds.ts'
 import type { ClusterId } from '../../objects/keys.ts'
 import { listLogAfter, replayLog } from '../../objects/metadata-log.ts'
 
-/** Each look reads all metadata. An outdated list can only delay a restart, or cause one that was not needed. */
+/**
+ * How long the list is cached, because each update reads all metadata. An outdated list can only delay a restart or
+ * cause an unnecessary one.
+ */
 const keptMs = 30_000
 
 export class RemovedNodes {
@@ -21,7 +27,7 @@ export class RemovedNodes {
     this.#clock = clock
   }
 
-  /** Reads the store only where the list matters: this node is a founder, and another founder does not respond. */
+  /** Reads the store only if the list matters: this node is a founder, and another founder does not respond. */
   async update(clusterId: ClusterId, self: NodeId, founders: readonly NodeId[], others: readonly Neighbor[]) {
     const isPresent = (id: NodeId) => id === self || others.some(one => one.nodeId === id && one.stateless !== null)
     if (!founders.includes(self) || founders.every(isPresent)) return
@@ -30,7 +36,7 @@ export class RemovedNodes {
     const newest = await newestSnapshot(store, clusterId)
     if (newest !== null) {
       const { key, state } = newest
-      // The restart reports what is missing or corrupt.
+      // Warnings are ignored here, because the restart reports missing or corrupt objects.
       await replayLog({ store, warn: () => {} }, clusterId, state, await listLogAfter(store, clusterId, key))
       this.nodeIds = [...state.departedNodes]
     }

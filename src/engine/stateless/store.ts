@@ -1,4 +1,4 @@
-/** What a stateless node asks of the object store before it has a cluster. */
+/** The object store operations that a stateless node needs before it has a cluster. */
 import { TidelogError } from '../../base/errors.ts'
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { diskless } from '../../cluster/commands.ts'
@@ -12,7 +12,10 @@ import { encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { StoredCluster } from './decision.ts'
 
-/** Null for an empty store. Of several clusters it takes the one that the operator has `named`, that of a running `neighbor`, or the only stateless one. */
+/**
+ * Finds the cluster in the store; null if the store is empty. Among several it picks the one that the operator has
+ * `named`, that of a running `neighbor`, or the only stateless one.
+ */
 export async function findCluster(
   store: ObjectStore,
   named: string | null,
@@ -27,7 +30,8 @@ export async function findCluster(
   if (neighbor !== null && all.includes(neighbor)) return neighbor
   if (all.length < 2) return all[0] ?? null
   const kinds = await Promise.all(all.map(id => kindOf(store, id)))
-  // A start that forgot `--stateless` has founded an ordinary cluster beside this one. One without a valid snapshot may be stateless.
+  // A start without `--stateless` may have founded an ordinary cluster in the same store. A cluster without a valid
+  // snapshot may be stateless, so it counts as a candidate.
   const [only, ...more] = kinds.filter(({ snapshot }) => snapshot?.isStateless !== false)
   if (only?.snapshot != null && more.length === 0) return only.clusterId
   throw await severalClusters(store, kinds)
@@ -42,7 +46,10 @@ export async function storedCluster(store: ObjectStore, clusterId: ClusterId): P
   )
 }
 
-/** The claim of an era would fence an ordinary cluster, and lose the records that only its disks have. */
+/**
+ * Throws unless the cluster is stateless. Claiming an era would fence an ordinary cluster, and lose the records that
+ * only its disks have.
+ */
 export async function mustBeStateless(store: ObjectStore, clusterId: ClusterId): Promise<void> {
   if ((await kindOf(store, clusterId)).snapshot?.isStateless === true) return
   throw new TidelogError(
@@ -51,7 +58,7 @@ export async function mustBeStateless(store: ObjectStore, clusterId: ClusterId):
   )
 }
 
-/** Puts the snapshot of an empty cluster. */
+/** Uploads the metadata snapshot of an empty cluster. */
 export async function foundCluster(store: ObjectStore, clusterId: ClusterId, nodeId: NodeId): Promise<void> {
   const metadata = new Metadata()
   metadata.featureLevel = diskless

@@ -1,8 +1,10 @@
 /**
- * Watches a running stateless node for the moment at which its directory is of no use any more: the store has a later era, or the cluster
- * has lost its majority and this node is to restart it. The owner then closes the node, and enters again (`entry.ts`).
+ * Watches a running stateless node for the moment at which its directory becomes obsolete: the store has a later era,
+ * or the cluster has lost its majority and this node must restart it. The caller then closes the node and enters the
+ * cluster again (`entry.ts`).
  *
- * It also puts the controller's heartbeat into the store. No record depends on this watch. The metadata log and the seals of journals fence an old era at once.
+ * This class also writes the controller's heartbeat to the store. No record's safety depends on it, because the
+ * metadata log and the seals of journals fence an old era immediately.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
@@ -28,7 +30,10 @@ export interface WatchParts {
 }
 
 const checkMs = 500
-/** Between two lists of the store when nothing hints at a later era: by a node without a controller, and by the controller. */
+/**
+ * The interval between listings of the store when nothing hints at a later era: `leaderlessListMs` on a node without a
+ * controller, and `leaderListMs` on the controller.
+ */
 const leaderlessListMs = 5000
 const leaderListMs = 60_000
 
@@ -38,7 +43,7 @@ export class StatelessWatch {
   readonly #removed: RemovedNodes
   readonly #unlisten: () => void
   readonly #beating: Timer
-  /** Of a founder without a controller. */
+  /** Set only on a founder without a controller. */
   #heartbeat: HeartbeatWatch | null = null
   #leaderlessSinceMs: number | null
   #listedMs: number
@@ -52,7 +57,8 @@ export class StatelessWatch {
     this.#leaderlessSinceMs = this.#listedMs
     this.#unlisten = parts.engine.onChange(() => this.#describe())
     const { node, nodeId, archive } = parts.engine
-    // A controller that has not found the store to be its own, as after a start from a backup, must not keep others from it.
+    // No heartbeat from a controller that has not confirmed that it owns the store, as after a start from a backup. It
+    // must not keep other nodes from using the store.
     const isWanted = () => node.isLeader && !node.isOver && archive?.copies.isOpen === true
     this.#beating = keepBeating({ ...parts, nodeId }, this.#era, isWanted)
     this.#describe()

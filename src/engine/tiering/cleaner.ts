@@ -1,11 +1,12 @@
 /**
- * Deletes what the metadata has condemned: objects that no record names any more. Raft's leader does it, in an order that no restore and no
- * reader can be hurt by:
+ * Deletes the objects that the metadata has condemned because no segment refers to them any more. The Raft leader does
+ * this, in an order that is safe for every restore and every reader:
  *
- *     condemned ──► every copy of the metadata in the store does without it, every live node has heard, `file.delete.delay.ms` has passed
- *               ──► list m/: does this cluster still count? ──► delete ──► forgetObjects
+ *     condemned ──► no metadata snapshot in the store needs it, every live node knows, `file.delete.delay.ms` has passed
+ *               ──► list m/: does this cluster still own the store? ──► delete ──► forgetObjects
  *
- * A node that is killed in between leaves keys without objects, which are deleted again: absent counts as deleted.
+ * If the node is killed before the last step, the metadata keeps keys without objects. These are deleted again, and a
+ * missing object counts as deleted.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -15,14 +16,16 @@ import { isSeal, keyOfCondemned } from '../../objects/keys.ts'
 import type { MetadataCopies } from './metadata-snapshots.ts'
 import { type ArchiveParts, type ArchiveTask, decided } from './parts.ts'
 
-/** Of one request to the store, and of one command. */
+/** The maximum number of keys in one store request or one command. */
 const keysMax = 1000
-/** What fails so often stays on the list until another life tries, and holds nobody up. */
+/**
+ * After this many failed deletions a key is skipped until the node restarts. It stays on the list and blocks no others.
+ */
 const attemptsMax = 10
 
 interface Seen {
   readonly sinceMs: number
-  /** Of Raft's log: whoever has as much has heard of it. */
+  /** An index of the Raft log. A node whose log has reached it knows that the object is condemned. */
   readonly index: LogIndex
   attempts: number
 }
@@ -45,7 +48,8 @@ export class Cleaner implements ArchiveTask {
     const due = this.#due()
     for (let from = 0; from < due.length; from += keysMax) {
       const keys = due.slice(from, from + keysMax)
-      // In this order: a restore that began before it is seen, and one that begins later finds copies that do without these objects.
+      // Check ownership just before deleting. A restore that began earlier is detected here, and a later one finds
+      // snapshots that do not need these objects.
       if (!this.#parts.node().isLeader || !(await this.#copies.lookAgain())) return
       const left = await this.#remove(keys)
       if (left === null) return
@@ -55,7 +59,7 @@ export class Cleaner implements ArchiveTask {
     }
   }
 
-  /** What came on the list, and what left it. */
+  /** Brings `#seen` up to date with the metadata's list of condemned objects. */
   #note(): void {
     const { node, clock } = this.#parts
     const { condemned } = node().metadata
@@ -66,7 +70,7 @@ export class Cleaner implements ArchiveTask {
     }
   }
 
-  /** There may be very many: what it takes to judge them is gathered once. */
+  /** The keys that may be deleted now. There may be very many, so the inputs of the decision are gathered only once. */
   #due(): string[] {
     const { node, clock, topics } = this.#parts
     const { metadata, isLeader } = node()
@@ -78,15 +82,15 @@ export class Cleaner implements ArchiveTask {
     for (const [key, applied] of metadata.condemned) {
       const seen = this.#seen.get(key)
       if (seen === undefined || seen.attempts >= attemptsMax || seen.index > heard) continue
-      // Nobody reads a topic that is deleted.
+      // A deleted topic has no readers, so it needs no delay.
       const delayMs = delays.get(topicIn(key)) ?? 0
-      // Asking makes copies until all of them do without it.
+      // `everyCopyHas` also triggers new snapshots until none in the store needs the object.
       if (now - seen.sinceMs >= delayMs && this.#copies.everyCopyHas(applied)) due.push(key)
     }
     return due
   }
 
-  /** How far every node that is up has Raft's log. */
+  /** The Raft log index that every live node has reached. */
   #heardThrough(): number {
     const { metadata, peer, raft } = this.#parts.node()
     const up = [...metadata.nodes].filter(([nodeId, { isUp }]) => isUp && nodeId !== peer.nodeId)
@@ -94,7 +98,10 @@ export class Cleaner implements ArchiveTask {
     return Math.min(raft.applied, ...up.map(([nodeId]) => through(nodeId)))
   }
 
-  /** Resolves to those that are not gone; null: the store is away, and is asked at the next look. */
+  /**
+   * Deletes objects and returns the entries that could not be deleted. Returns null if the store is unreachable; the
+   * next scan retries.
+   */
   async #remove(entries: readonly string[]): Promise<readonly string[] | null> {
     const { clusterId, storeFor } = this.#parts
     const store = storeFor('delete')
@@ -114,7 +121,10 @@ export class Cleaner implements ArchiveTask {
     }
   }
 
-  /** Whether all of it is gone. What an old list does not show is left to the sweep. */
+  /**
+   * Deletes a folder's objects, and returns whether all deletions succeeded. Objects that a stale listing omits are
+   * left to the sweep.
+   */
   async #removeFolder(folder: string): Promise<boolean> {
     const store = this.#parts.storeFor('delete')
     let isWhole = true
@@ -142,5 +152,5 @@ export class Cleaner implements ArchiveTask {
   }
 }
 
-/** Of `p/<topic id>-<partition>/…`. */
+/** Extracts the topic id from a key of the form `p/<topic id>-<partition>/…`. */
 const topicIn = (key: string): string => key.slice(2, key.indexOf('-'))

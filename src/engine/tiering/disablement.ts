@@ -1,8 +1,10 @@
 /**
- * Topics that have left the object store: what is there of their segments is forgotten, and then deleted (`cleaner.ts`), where nodes have
- * them. What only the store had went with the change of the topic's configs (`tiering-rules.ts`).
+ * Handles topics whose tiered storage was disabled. For each segment that nodes still have on disk, the uploaded
+ * objects are removed from the metadata and then deleted (`cleaner.ts`). Segments that only the object store had were
+ * deleted with the config change (`config/tiering-rules.ts`).
  *
- * The store may have the only sound copy: readers are given that, and the record does not tell. So a disk's copy is read first, all of it.
+ * The store may have the only intact copy of a segment, and the metadata does not show that, because reads fall back to
+ * the store. So a local replica is fully read and verified first.
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
@@ -17,14 +19,20 @@ import { holdersOf } from './upload-queue.ts'
 export class Leaver implements ArchiveTask {
   readonly name = 'disabling tiered storage for topics'
   readonly #parts: ArchiveParts
-  /** Segments that stay there, as this disk lacks some of them. Another life looks again. */
+  /**
+   * Segments that stay in the object store because the local replica is incomplete. They are checked again after a
+   * restart.
+   */
   readonly #kept = new Set<SegmentId>()
 
   constructor(parts: ArchiveParts) {
     this.#parts = parts
   }
 
-  /** The level is raised when a topic leaves: a start of this program alone must not keep anybody from going back to the one before. */
+  /**
+   * Does nothing below the feature level for disabling tiered storage. Only a topic's config change raises that level,
+   * because merely starting this release must not prevent a downgrade.
+   */
   async look(): Promise<void> {
     const { topics, node, life } = this.#parts
     const meter = new StepMeter()
@@ -39,7 +47,7 @@ export class Leaver implements ArchiveTask {
     }
   }
 
-  /** Whatever else changes the partition or the topic's configs meanwhile ends it: the next look decides anew. */
+  /** Stops at any concurrent change of the partition or of the topic's configs. The next scan decides again. */
   async #leave(id: PartitionId, topic: Topic): Promise<void> {
     for (const segment of this.#due(id)) {
       if (!(await this.#isWhole(id, segment))) {
@@ -55,7 +63,7 @@ export class Leaver implements ArchiveTask {
     }
   }
 
-  /** Each is one node's to look at, which has its file. */
+  /** The segments that this node must check. Each is checked by one node that has its file. */
   #due(id: PartitionId): readonly Segment[] {
     const { node, nodeId, copies } = this.#parts
     const { metadata } = node()
@@ -81,7 +89,7 @@ export class Leaver implements ArchiveTask {
     const copy = log.copies.find(one => one.id === segment.id)
     if (copy?.isFlushed !== true) return false
     try {
-      // One that was removed can be read as long as somebody has it open.
+      // Check that the file still exists, because a deleted file stays readable while it is open.
       const names = await log.store.io.disk.list(log.folder)
       if (!names.some(name => copy.logPath.endsWith(`/${name}`))) return false
       const { bytes, checksum } = await sumOfFile(copy, log, compute, () => life.check())

@@ -1,6 +1,7 @@
 /**
- * How long the archive works. A store may take a minute to answer, and nobody who stops a node waits for that: what is awaited here is
- * given up at the end, with `CLOSED`. Whoever touches the disk does so outside, and is waited for.
+ * Ties background work, such as tiered storage, to the running time of its service. An object store may take a minute
+ * to respond, and a shutdown must not wait for that. So anything awaited through this class rejects with `CLOSED` once
+ * `end` is called. Disk operations are awaited directly instead, and a shutdown waits for them.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -24,7 +25,10 @@ export class Lifetime {
     return [...this.#failures.values()]
   }
 
-  /** Notes how a run of a recurring task ends. A `TidelogError` is an operating error, such as the store's, and health has other words for those. */
+  /**
+   * Records the outcome of one run of a recurring task. A `TidelogError` is an operational error, such as a store
+   * failure, which health reports separately.
+   */
   watch(name: string, run: Promise<void>): Promise<void> {
     run.then(
       () => this.#failures.delete(name),
@@ -33,7 +37,7 @@ export class Lifetime {
     return run
   }
 
-  /** What `task` comes to, or `CLOSED` as soon as the end is there. */
+  /** Returns the result of `task`, or rejects with `CLOSED` as soon as `end` is called. */
   within<T>(task: () => Promise<T>): Promise<T> {
     if (this.#isOver) return Promise.reject(closed())
     return new Promise((resolve, reject) => {
@@ -67,7 +71,7 @@ export class Lifetime {
     })
   }
 
-  /** For long work in steps: throws `CLOSED` after the end. */
+  /** Throws `CLOSED` once `end` has been called. For long work that runs in steps. */
   check(): void {
     if (this.#isOver) throw closed()
   }

@@ -1,9 +1,15 @@
 /**
- * Local retention: takes old segments from the disks that the store has. The order is what keeps the last copy: the store has the segment
- * whole and was read back (`uploader.ts`), a copy of the metadata in the store says so, its objects are still there, the record says that no
- * node has to keep it, and only then do the files go. Days may lie between the first two and the rest, in which a bucket is emptied or expires things.
+ * Local retention: deletes the local replicas of old segments that are in the object store. This order protects the
+ * last copy of the data:
  *
- * The newest sealed segment stays: its seal file has the producers with which the open one begins.
+ * 1. The whole segment is uploaded and read back (`uploader.ts`).
+ * 2. A metadata snapshot in the store records the upload.
+ * 3. The objects are checked to still exist. Days may have passed since step 2, in which the bucket may have been
+ *    emptied or may have expired objects.
+ * 4. The metadata records that no node has to keep the segment.
+ * 5. The files are deleted.
+ *
+ * The newest sealed segment stays, because its seal file has the producer state with which the open segment begins.
  */
 
 import {
@@ -27,10 +33,12 @@ export class Releaser implements ArchiveTask {
   readonly #parts: ArchiveParts
   readonly #copies: Pick<MetadataCopiesView, 'saysArchived'>
   readonly #onSuspect: (named: NamedObject) => void
-  /** Records without a segment that could be released, however much time passes. */
+  /** Partition records in which no segment can become due, however much time passes. */
   readonly #settled = new WeakSet<PartitionRecord>()
 
-  /** `onSuspect`: an object seems to be gone or damaged; the files that could take its place stay. */
+  /**
+   * `onSuspect` is called if an object seems to be missing or corrupt. The local files that could replace it are kept.
+   */
   constructor(
     parts: ArchiveParts,
     copies: Pick<MetadataCopiesView, 'saysArchived'>,
@@ -45,7 +53,7 @@ export class Releaser implements ArchiveTask {
     try {
       await this.#releaseAll()
     } catch (error) {
-      // A store that is away is told of elsewhere, and waited for.
+      // A store outage is reported separately, and the next scan retries.
       if (!isStoreError(error)) throw error
     }
   }
@@ -78,7 +86,7 @@ export class Releaser implements ArchiveTask {
     return uploaded.filter(one => one.end !== null && one.end <= start && this.#copies.saysArchived(id, one.id))
   }
 
-  /** Whatever changes the partition or the topic's configs meanwhile ends it: the next look decides anew. */
+  /** Stops at any concurrent change of the partition or of the topic's configs. The next scan decides again. */
   async #release(topic: Topic, { topicId, index }: PartitionId, segments: readonly Segment[]): Promise<void> {
     const { node } = this.#parts
     for (const { id: segment, archive } of segments) {
@@ -109,7 +117,7 @@ function hasLocalRetention({ settings }: Topic): boolean {
   return isInStore && (settings.localRetentionMs >= 0 || settings.localRetentionBytes >= 0)
 }
 
-/** Where the disks' part of the log may begin. */
+/** The lowest offset that local retention must keep on disk. */
 function localStart(
   facts: readonly SegmentFacts[],
   { logStartOffset, chain }: PartitionRecord,
@@ -125,7 +133,10 @@ function localStart(
   return retainedFrom(onDisk, open?.bytes ?? 0, logStartOffset, rules, nowMs)
 }
 
-/** Not where damage left a hole in what was uploaded: the files may have more than the store. */
+/**
+ * Whether the whole segment is uploaded. False if corruption left a hole in the upload, because the local files may
+ * then have more than the store.
+ */
 function isWhole(segment: Segment): boolean {
   return segment.state === 'sealed' && isArchived(segment) && archivedBytes(segment) === segment.bytes
 }

@@ -1,11 +1,11 @@
 /**
- * The leader's side of the metadata log in the object store, from feature level 11 on. It keeps the commands that the store lacks, and
- * `metadata-snapshots.ts` decides when they are put:
+ * The Raft leader's writer of the metadata log in the object store, used from feature level 11 on. It buffers the
+ * commands that the store lacks, and `metadata-snapshots.ts` decides when they are uploaded:
  *
  *     snapshot ──► put commands ──► list m/: no later era? ──► stored (`node/stored-metadata.ts`) ──► put commands …
  *
- * Each leader begins with a snapshot, so it needs nothing from the leader before it. That snapshot has level 11, which also makes an older
- * release refuse the store instead of restoring it without the log.
+ * Each leader begins with a snapshot, so it needs nothing from the previous leader. That snapshot has level 11, which
+ * also makes an older release refuse the store instead of restoring it without the log.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -41,15 +41,18 @@ interface Tail {
 
 /** A restore reads no more objects than this after its snapshot. */
 const objectsMax = 1000
-/** Below this size the log is not worth a snapshot. */
+/** The log may grow to at least this size before a new snapshot is due. */
 const logBytesMin = 64 << 10
-/** Of commands that wait while the store is away. Beyond it they are dropped, and a snapshot replaces them. */
+/**
+ * The limit on commands buffered while the store is unreachable. Beyond it they are dropped, and a snapshot replaces
+ * them.
+ */
 const waitingBytesMax = 64 << 20
 
 export class MetadataLog {
   readonly #parts: MetadataLogParts
   #tail: Tail | null = null
-  /** The snapshot that `#tail` follows is in the store. */
+  /** Whether the snapshot that `#tail` follows is in the store. */
   #isOpen = false
   #objectsLeft = 0
   #bytesLeft = 0
@@ -60,12 +63,12 @@ export class MetadataLog {
     this.#parts = parts
   }
 
-  /** Below that level the store has snapshots only. */
+  /** Whether the feature level enables the log. Below that level the store has only snapshots. */
   get isUsed(): boolean {
     return this.#parts.node().metadata.featureLevel >= diskless
   }
 
-  /** Commands can be put; otherwise a snapshot has to come first. */
+  /** Whether commands can be uploaded. If not, a snapshot must come first. */
   get isOpen(): boolean {
     return this.#isOpen && this.#tail?.era === this.#parts.node().metadata.era
   }
@@ -74,7 +77,7 @@ export class MetadataLog {
     return !this.isOpen || this.#objectsLeft <= 0 || this.#bytesLeft <= 0
   }
 
-  /** Something waits for this leader's next put. */
+  /** Whether anything is waiting for this leader's next upload. */
   get isWanted(): boolean {
     const { isLeader, stored } = this.#parts.node()
     return isLeader && this.isUsed && (!this.isOpen || !stored.has(stored.wanted))
@@ -91,18 +94,21 @@ export class MetadataLog {
     } else this.close()
   }
 
-  /** Until the next snapshot. */
+  /** Stops logging commands until the next snapshot. */
   close(): void {
     this.#tail = null
     this.#isOpen = false
   }
 
-  /** The current state is about to be put as a snapshot. Call the result when the store has it, and no later era. */
+  /**
+   * Call just before the current state is uploaded as a snapshot. Call the returned function once the store has the
+   * snapshot and no later era.
+   */
   beginSnapshot(): (bytes: number) => void {
     if (!this.isUsed) return () => {}
     const { metadata, stored } = this.#parts.node()
     const { era, applied, nextProducerId } = metadata
-    // An open log goes on through the snapshot, so that a restore can fall back to the snapshot before.
+    // An open log continues across the snapshot, so that a restore can fall back to the previous snapshot.
     if (!this.isOpen) {
       this.close()
       this.#tail = { era, first: applied + 1, commands: [], bytes: 0 }
@@ -116,7 +122,9 @@ export class MetadataLog {
     }
   }
 
-  /** Puts the commands that the store lacks. `isCurrent` asks the store whether this era is still the newest. */
+  /**
+   * Uploads the commands that the store lacks. `isCurrent` checks in the store whether this era is still the newest.
+   */
   async put(isCurrent: () => Promise<boolean>): Promise<void> {
     const { store, clusterId, node } = this.#parts
     const tail = this.#tail
@@ -125,7 +133,8 @@ export class MetadataLog {
     const commands = [...tail.commands]
     const mark: StoredMark = { applied: first + commands.length - 1, nextProducerId: node().metadata.nextProducerId }
     await putCommands(store, clusterId, { era, first, commands })
-    // A restore claims its era and then lists the log. So either it finds this object, or this list finds its claim.
+    // A restore claims its era and then lists the log. So either the restore finds this object, or this check finds the
+    // restore's claim.
     if (!(await isCurrent())) return this.close()
     tail.commands.splice(0, commands.length)
     tail.first += commands.length
@@ -135,7 +144,10 @@ export class MetadataLog {
     node().stored.advance(mark)
   }
 
-  /** Deletes the objects that the oldest snapshot in the store includes. What is left goes after the next snapshot. */
+  /**
+   * Deletes the log objects that the oldest snapshot in the store already covers. Any that remain are deleted after the
+   * next snapshot.
+   */
   async prune(oldest: LogPosition): Promise<void> {
     const { store, clusterId } = this.#parts
     if (!this.isUsed) return
@@ -161,7 +173,10 @@ export class MetadataLog {
     return last === undefined ? null : { applied: newest.last, requestId: decodeCommand(last).requestId }
   }
 
-  /** The topics of a state that is stored, on any node. Asking has the current state stored, for a later call. */
+  /**
+   * The topics of a metadata state that is in the object store; works on any node. If the current state is not stored
+   * yet, this requests its upload for a later call and returns an earlier result, or null.
+   */
   storedTopics(): ReadonlyMap<TopicId, Topic> | null {
     const { metadata, stored } = this.#parts.node()
     if (stored.has(metadata.applied)) return metadata.topics

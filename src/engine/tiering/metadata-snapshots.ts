@@ -1,14 +1,16 @@
 /**
- * Copies of the metadata in the object store, from which a cluster comes back when its disks are lost. Raft's leader puts them:
+ * Metadata snapshots in the object store, from which a cluster is restored when its disks are lost. The Raft leader
+ * uploads them:
  *
  *     list m/ ──► put ──► read back ──► list m/ ──► remove all but the newest three … (again when something has changed)
  *
- * The first list of each life, and every later one, also says whether this life still counts (`objects/store-ownership.ts`). If it does not,
- * nothing is done in the store any more: `isOpen` is false, and whoever uploads, releases or deletes asks it first.
+ * Every listing, from the first after a start, also shows whether this cluster instance still owns the store
+ * (`objects/store-ownership.ts`). If it does not, all work in the store stops: `isOpen` becomes false, and uploads,
+ * local retention and deletions check it first.
  *
  * From feature level 11 on, changes go to the store as a log (`metadata-log.ts`), and snapshots are rare.
  *
- * A clean stop makes a last copy, so that what changed just before it is not lost with the disk.
+ * A graceful shutdown uploads a last snapshot, so that the latest changes are not lost with the disk.
  */
 
 import { nextBackoffMs } from '../../base/backoff.ts'
@@ -59,27 +61,27 @@ import { StoreWarnings } from './store-warnings.ts'
 export interface MetadataCopiesParts
   extends Pick<ArchiveParts, 'clock' | 'clusterId' | 'settings' | 'propose' | 'topics' | 'nextName' | 'report'> {
   readonly store: ObjectStore
-  /** Of the store, without secrets: the metadata keeps it. */
+  /** The store's URL without secrets, because it is recorded in the metadata. */
   readonly storeUrl: string
   readonly node: () => CopiedNode
-  /** Into the file of the data directory. */
+  /** Writes the metadata snapshot file in the data directory. */
   readonly saveMetadata: () => Promise<void>
   readonly older: OlderDirectory
-  /** The store has lost everything, and somebody has accepted that. */
+  /** Called when the store has lost all its objects and the operator has accepted that loss. */
   readonly onEmptied: () => void
 }
 
-/** The data directory may be an older copy of itself. */
+/** State for detecting a stale data directory, such as one restored from an older backup. */
 interface OlderDirectory {
-  /** It was found out in a life before. */
+  /** An earlier incarnation of this node found the directory to be stale. */
   readonly isKnown: boolean
-  /** Remembers it for the next lives. */
+  /** Persists that the directory is stale, for later incarnations. */
   readonly note: () => void
-  /** This life is to go on from there all the same, and with a store that was emptied. */
+  /** The operator lets this incarnation continue from a stale directory, or with a store that was emptied. */
   readonly isAccepted: boolean
 }
 
-/** What copies are made of. */
+/** The parts of the node from which snapshots are built. */
 export type CopiedNode = Pick<
   Node,
   'isRegistered' | 'isLeader' | 'leader' | 'metadata' | 'raft' | 'peer' | 'stored' | 'catchUp'
@@ -93,23 +95,23 @@ interface StoredCopy {
 }
 
 const keptCopies = 3
-/** When nothing but high watermarks has changed. */
+/** Interval between snapshots when only high watermarks have changed. */
 const watermarksMs = 60_000
-/** The same beside a log. Only the report of a restore uses them. */
+/** Replaces `watermarksMs` when the metadata log is in use. Only the report of a restore uses the watermarks. */
 const watermarksBesideLogMs = 900_000
-/** Between two puts that something waits for. */
+/** Minimum pause between two uploads that a caller is waiting for. */
 const wantedMs = 250
-/** After a failed one. */
+/** Replaces `wantedMs` after a failed upload. */
 const wantedRetryMsMax = 1000
-/** When nothing has changed but how far the scrubber has come. */
+/** Interval between snapshots when only the scrubber's progress has changed. */
 const scrubbedMs = 86_400_000
 const retryMsMin = 100
 const retryMsMax = 30_000
 
 export class MetadataCopies implements MetadataCopiesView {
-  /** How far everything in the store was checked; the next life, or the next leader, goes on there. */
+  /** The scrubber's position in the store. The next incarnation or the next leader resumes from it. */
   scrubbed: ScrubPlace | null = null
-  /** As the leader, this node has found a later state of its era in the store. */
+  /** True if this node, as Raft leader, found newer metadata of its own era in the store. */
   isOlder = false
   readonly #parts: MetadataCopiesParts
   readonly #warnings: StoreWarnings
@@ -121,26 +123,28 @@ export class MetadataCopies implements MetadataCopiesView {
   #isClosed = false
   #isOpen = false
   #problem: string | null = null
-  /** What the last look of one who follows found wrong. */
+  /** The problem that this node's last check as a follower found, or null. */
   #suspicion: string | null = null
-  /** The leader's verdict holds for the rest of this life. */
+  /** Set when this node, as leader, finds that it may not use the store. It stays set until the node restarts. */
   #isStopped = false
   #trouble: string | null = null
   #hasPut = false
   #retryMs = retryMsMin
   #wasLeader = false
-  /** How many disks the cluster had given up at the latest turn. */
+  /** How many disks the cluster had declared lost as of the latest `#turn`. */
   #lostDisks = 0
-  /** The newest copy that was read back. */
+  /** The newest snapshot that was read back from the store. */
   #stored: StoredCopy | null = null
   #storedMs = 0
-  /** Commands that every copy in the store has applied; -1 while one of them is of an earlier era. */
+  /**
+   * The lowest count of applied commands among the snapshots in the store; -1 while one of them is of an earlier era.
+   */
   #oldest = -1
   #wanted = -1
   /** The latest pruning left old snapshots in the store. */
   #hasSurplus = false
   #listedApplied = -1
-  /** Since the last copy that was read; of who does not lead. */
+  /** Followers only: `saysArchived` was called since the last snapshot was read. */
   #isAsked = false
   #readKey = ''
 
@@ -150,17 +154,20 @@ export class MetadataCopies implements MetadataCopiesView {
     this.#log = new MetadataLog(parts)
   }
 
-  /** Whether this life may upload, release and delete. */
+  /** Whether this node may upload, delete local replicas of uploaded segments, and delete objects. */
   get isOpen(): boolean {
     return this.#isOpen
   }
 
-  /** Why it must not, for good; for people. */
+  /** The reason why this node may no longer use the store, worded for the operator. Null if there is none. */
   get problem(): string | null {
     return this.#problem
   }
 
-  /** A copy in the store has all of the segment archived, in the objects that it has now. Who does not lead reads it when asked, and says so later. */
+  /**
+   * Whether the metadata in the store records the segment as fully uploaded, in the same objects as the current
+   * metadata. On a follower, a call triggers a read of the newest snapshot, so only a later call sees the result.
+   */
   saysArchived({ topicId, index }: PartitionId, id: SegmentId): boolean {
     this.#isAsked = !this.#log.isUsed
     const topics = this.#log.isUsed ? this.#log.storedTopics() : this.#stored?.topics
@@ -173,8 +180,9 @@ export class MetadataCopies implements MetadataCopiesView {
   }
 
   /**
-   * Every copy in the store is of a state in which so many commands were applied. As long as it is not so, asking makes more copies,
-   * also when nothing changes. With a log it is enough that those commands are stored.
+   * Whether every snapshot in the store includes at least `applied` commands. Until that holds, a call causes more
+   * snapshots to be uploaded, even if nothing changes. With the metadata log, it is enough that those commands are
+   * stored.
    */
   everyCopyHas(applied: number): boolean {
     if (!this.#isOpen) return false
@@ -184,7 +192,10 @@ export class MetadataCopies implements MetadataCopiesView {
     return false
   }
 
-  /** Asks the store once more whether this life counts; before each delete. False also where it does not answer. */
+  /**
+   * Checks again that this cluster instance still owns the store. Called before each delete. Also returns false if the
+   * store does not respond.
+   */
   async lookAgain(): Promise<boolean> {
     if (!this.#isOpen || this.#wasRecovered) return false
     try {
@@ -196,7 +207,10 @@ export class MetadataCopies implements MetadataCopiesView {
     return this.#isOpen
   }
 
-  /** Since the latest turn: the store may have a later state than the one that the cluster went on from. */
+  /**
+   * Whether the cluster was recovered since the latest `#turn`. The store may then have newer metadata than the state
+   * that the cluster resumed from.
+   */
   get #wasRecovered(): boolean {
     return disksLostInRecoveries(this.#parts.node().metadata) !== this.#lostDisks
   }
@@ -210,7 +224,7 @@ export class MetadataCopies implements MetadataCopiesView {
     this.#schedule(0)
   }
 
-  /** A turn that is under way has no timer, and checks for itself when it ends. */
+  /** While a `#turn` is in progress there is no timer; the schedule checks for waiting callers when it ends. */
   #wake(): void {
     if (this.#timer === null || !this.#log.isWanted) return
     this.#timer.cancel()
@@ -222,7 +236,10 @@ export class MetadataCopies implements MetadataCopiesView {
     return Math.max(0, this.#turnedMs + pauseMs - this.#parts.clock.monotonicMs())
   }
 
-  /** Before a clean stop: copies what has changed since the newest copy. Tries once, and rejects with what the store says. */
+  /**
+   * Before a graceful shutdown, uploads the changes since the newest snapshot. Tries once, and rejects with the store's
+   * error.
+   */
   async copyLast(): Promise<void> {
     this.#isEnding = true
     this.#timer?.cancel()
@@ -230,7 +247,7 @@ export class MetadataCopies implements MetadataCopiesView {
     if (this.#isOpen && !this.#isOver && hasCaughtUp(this.#parts.node())) await this.#lead()
   }
 
-  /** What is under way ends with the store's connections. */
+  /** Requests in flight end when the store's connections are closed. */
   close(): void {
     this.#isClosed = true
     this.#isOpen = false
@@ -248,7 +265,7 @@ export class MetadataCopies implements MetadataCopiesView {
     })
   }
 
-  /** Resolves with when to look again. */
+  /** Runs one round of work. Resolves with the delay until the next round. */
   async #turn(): Promise<number> {
     const { clock, settings } = this.#parts
     const beganMs = clock.monotonicMs()
@@ -256,7 +273,8 @@ export class MetadataCopies implements MetadataCopiesView {
       await this.#work()
       this.#told(null)
       this.#retryMs = retryMsMin
-      // From beginning to beginning, so that a slow store does not stretch what may be lost.
+      // The interval runs from start to start, so that a slow store does not widen the window of changes that may be
+      // lost.
       const isQuick = !this.#isOpen && this.#suspicion === null
       return Math.max(retryMsMin, isQuick ? 0 : settings.metadataMs - (clock.monotonicMs() - beganMs))
     } catch (error) {
@@ -279,16 +297,19 @@ export class MetadataCopies implements MetadataCopiesView {
     else if (node.leader !== node.peer.nodeId) await this.#follow()
   }
 
-  /** The leader puts the copies; whoever uploads beside it has to know whether the cluster still counts. */
+  /**
+   * Only the leader uploads snapshots, but followers upload segments, so they must also check that the cluster still
+   * owns the store.
+   */
   async #follow(): Promise<void> {
     const { applied, storeUrl } = this.#parts.node().metadata
-    // No leader has had a store yet, as while the nodes of a running cluster get one in turns.
+    // No leader has had a store yet, as during the rolling restart that adds a store to a running cluster.
     if (storeUrl === '') return
     if (this.#isOpen && applied === this.#listedApplied && !this.#isAsked) return
     const found = await this.#list()
     const standing = this.#judge(found)
-    // It may not have heard yet in which era it lives, nor the leader have put its first copy: only what is seen twice is told, and any look may
-    // find it right again.
+    // This follower may not know its current era yet, or the leader may not have uploaded its first snapshot. So a
+    // problem is reported only when two checks in a row see one, and any later check can clear it.
     const why = standing.kind === 'stopped' ? standing.why : found.copies.length === 0 ? nothingOfCluster : null
     this.#isOpen = standing.kind === 'sound' && why === null && !this.#isOver
     this.#problem = this.#suspicion === null ? null : why
@@ -322,11 +343,11 @@ export class MetadataCopies implements MetadataCopiesView {
     const onStored = this.#log.beginSnapshot()
     const { key, copy } = await this.#put()
     const found = await this.#list()
-    // What was there before has to be there still; only the very first copy finds nothing.
+    // Earlier snapshots must still be listed. Only the very first upload may find none.
     const isFirst = this.#stored === null
     const others = found.copies.filter(one => one.key !== key)
     this.#judge(isFirst ? found : { ...found, copies: others })
-    // By that copy the next start would take an emptied store for its own.
+    // Remove the new snapshot, or the next start would mistake the emptied store for its own.
     if (this.#isStopped && others.length === 0) await this.#parts.store.remove([key])
     if (this.#isOver) return
     const listed = found.copies.find(one => one.key === key)
@@ -336,14 +357,17 @@ export class MetadataCopies implements MetadataCopiesView {
     const isCurrent = newestEra(found) === era
     if (isCurrent) onStored(listed.size)
     await this.#prune(found.copies)
-    // Another node of this cluster has claimed an era: the next turn begins it.
+    // If another node of this cluster has claimed a newer era, the next `#turn` begins that era.
     this.#stored = isCurrent || !this.#log.isUsed ? copy : null
     this.#storedMs = this.#parts.clock.monotonicMs()
     this.#isOpen = !this.#isOver
     if (isCurrent) await this.#log.prune(found.copies.slice(-keptCopies)[0] as CopyKey)
   }
 
-  /** After a put of the log: no later era is claimed, and a snapshot of this era is there. Otherwise this leader begins anew, or stops. */
+  /**
+   * Checks, after an upload to the metadata log, that no later era is claimed and that a snapshot of this era exists.
+   * Otherwise this leader starts over, or stops using the store.
+   */
   async #isCurrent(): Promise<boolean> {
     const { era } = this.#parts.node().metadata
     const found = await this.#list()
@@ -363,7 +387,10 @@ export class MetadataCopies implements MetadataCopiesView {
     return agoMs >= pauseMs && stored.readable !== sumOf(watermarksOf(topics()))
   }
 
-  /** The first look of a life, or of a leader. */
+  /**
+   * The first ownership check after a start or after becoming leader. Returns false if this cluster may not use the
+   * store.
+   */
   async #mayBegin(): Promise<boolean> {
     const { node, storeUrl } = this.#parts
     const found = await this.#list()
@@ -382,14 +409,18 @@ export class MetadataCopies implements MetadataCopiesView {
     const era = standing.kind === 'claimed' ? standing.era : metadata.era
     if (era !== metadata.era) {
       await this.#propose(lifeFrom(metadata, era, this.#parts.clock.nowMs()))
-      // Before a copy of that era is there: a start takes one that its file does not know for somebody else's.
+      // Save before uploading a snapshot of the new era. A starting node attributes an era that its metadata file does
+      // not know to another cluster instance.
       await this.#parts.saveMetadata()
     }
     if (storeUrl !== metadata.storeUrl) await this.#propose({ do: 'setStore', url: storeUrl, era })
     return true
   }
 
-  /** With a log, a new leader writes at once. A leader that was replaced must not take that for a later history of its cluster. */
+  /**
+   * Confirms that this node still leads. With the metadata log, a new leader writes at once, and a deposed leader must
+   * not mistake those writes for a later history of its cluster.
+   */
   async #confirmLead(): Promise<void> {
     if (!this.#log.isUsed || (await this.#parts.node().catchUp())) return
     throw new TidelogError('TIMED_OUT', 'no majority confirms this controller')
@@ -397,13 +428,15 @@ export class MetadataCopies implements MetadataCopiesView {
 
   async #propose(command: Command): Promise<void> {
     const outcome = await this.#parts.propose(command)
-    // Somebody else may lead by now, or nodes of the cluster have an older program.
+    // Another node may be leader by now, or some nodes run an older version.
     if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
   }
 
   /**
-   * A start that accepts an older directory takes over before anything is opened (`objects/restore/restoring.ts`), if it sees there that it is one.
-   * Of a backup of a life that went on, that shows only now. The store has no names of this life then; where it has, the next start takes over.
+   * Whether a stale data directory may take over the store now. A start that accepts a stale directory normally takes
+   * over before anything is opened (`objects/restore/restoring.ts`), if it detects the staleness there. For a backup of
+   * a node that kept running, the staleness only shows now. Takeover requires that no snapshot in the store is named
+   * with this incarnation or a later one; otherwise the next start takes over.
    */
   #mayAccept({ copies }: Found): boolean {
     const { node, older } = this.#parts
@@ -413,8 +446,8 @@ export class MetadataCopies implements MetadataCopiesView {
   }
 
   /**
-   * An operator has accepted a loss since the newest copy was made. The store may have a later state, and the lost nodes may return and
-   * write to it: a new era settles both.
+   * Whether an operator has accepted a loss since the newest snapshot was made. The store may have newer metadata, and
+   * the lost nodes may return and write to it. Claiming a new era solves both problems.
    */
   async #predatesRecovery(found: Found): Promise<boolean> {
     const { metadata } = this.#parts.node()
@@ -443,7 +476,7 @@ export class MetadataCopies implements MetadataCopiesView {
   async #put(): Promise<{ readonly key: string; readonly copy: StoredCopy }> {
     const { store, clusterId, node, topics, nextName } = this.#parts
     const { metadata, raft } = node()
-    // All that goes into the snapshot is taken before the first wait.
+    // Capture everything that goes into the snapshot before the first `await`.
     const term = raft.termOf(raft.applied) ?? raft.term
     const snapshot = { index: raft.applied, term, membership: raft.membership, checksum: 0 }
     const hardState = { term: raft.term, votedFor: raft.votedFor }
@@ -473,7 +506,7 @@ export class MetadataCopies implements MetadataCopiesView {
     try {
       for (const key of old.length === 0 ? [] : await store.remove(old)) gone.delete(key)
     } catch (error) {
-      // Credentials that may not delete hold up no upload.
+      // Credentials without delete permission must not block uploads.
       if (!isDenied(error)) throw error
       gone.clear()
     }
@@ -501,7 +534,7 @@ export class MetadataCopies implements MetadataCopiesView {
     return standing
   }
 
-  /** For good, if this node leads. */
+  /** Stops using the store. If this node is the leader, the stop is permanent. */
   #end(standing: Stopped): void {
     this.#isOpen = false
     if (hasCaughtUp(this.#parts.node())) this.#stop(standing)
@@ -523,7 +556,7 @@ export class MetadataCopies implements MetadataCopiesView {
     })
   }
 
-  /** One of the cluster's disks, as this node knows it. */
+  /** Whether the disk belongs to this cluster, according to this node's metadata. */
   readonly #isOurs = (diskId: DiskId): boolean => {
     const { nodes } = this.#parts.node().metadata
     return [...nodes.values()].some(node => node.diskId === diskId)
@@ -536,15 +569,17 @@ export class MetadataCopies implements MetadataCopiesView {
     if (isOlder) {
       this.isOlder = true
       this.#parts.older.note()
-      // By that file the next start knows the disks of its cluster. A disk that fails is reported by whoever writes it.
+      // The next start learns the cluster's disks from the metadata file. The code that writes the file reports a disk
+      // failure.
       this.#parts.saveMetadata().catch(() => {})
     }
     this.#parts.report({ event: 'archive problem', what: why })
   }
 
   /**
-   * Whether the newest copy is of a history that this cluster does not know: it went on from an older state, and has come as far by now.
-   * Its last command tells, as long as outcomes are remembered.
+   * Whether the newest snapshot belongs to a history that this cluster does not know. That happens when the cluster
+   * resumed from an older state and has since applied as many commands. The snapshot's last command reveals it, as long
+   * as that command's outcome would still be remembered.
    */
   async #isOfAnotherLife({ copies }: Found): Promise<boolean> {
     const { node } = this.#parts
@@ -574,14 +609,14 @@ async function readCopy({ store, clusterId }: MetadataCopiesParts, { key, size }
 
 const metadataOf = ({ saved }: ClusterCopy): Metadata => decodeMetadata(saved.state)
 
-/** What would be put there no other node could read. */
+/** No other node could read what this node would upload to such a store. */
 const nothingOfCluster =
   "this node's object store has no data of the cluster: it differs from the other nodes' store, or a volume is not mounted; correct --store"
 
-/** A request removes no more; the rest goes with the next copy. */
+/** The most keys that one delete request removes. The rest are removed after the next snapshot. */
 const removedMax = 1000
 
-/** What the cluster had agreed on before this node led it is applied here. */
+/** Whether this node is the leader and has applied everything that was committed before its term. */
 function hasCaughtUp({ isLeader, raft }: CopiedNode): boolean {
   const { applied, snapshot, term } = raft
   const termApplied = snapshot?.index === applied ? snapshot.term : raft.termOf(applied)

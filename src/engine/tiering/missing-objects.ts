@@ -1,6 +1,7 @@
 /**
- * A cluster that came out of its store may name objects that the store lacks, as after a restore from a copy of a bucket that was in use.
- * Each controller of such a cluster checks once that they are all there, and health reports the missing ones until they are back or unused.
+ * A cluster that was restored from its object store may reference objects that the store lacks, for example after a
+ * restore from a copy of a bucket that was in use. Each controller of such a cluster checks once that all objects
+ * exist. Health reports the missing ones until they are back or no longer referenced.
  */
 import { partitionKey } from '../../chain/segment.ts'
 import { isStoreError } from '../../io/object-store.ts'
@@ -22,7 +23,7 @@ const againMs = 10_000
 export class MissingObjects implements ArchiveTask {
   readonly name = 'looking for missing objects'
   readonly #parts: ArchiveParts
-  /** Null until this node has looked as the controller. */
+  /** Null until this node has run the check as the controller. */
   #missing: readonly NamedRange[] | null = null
   #watching: Promise<void> | null = null
 
@@ -30,7 +31,7 @@ export class MissingObjects implements ArchiveTask {
     this.#parts = parts
   }
 
-  /** In such a cluster it never ends: a new controller must not wait for the next round of tasks. */
+  /** Never returns in a restored cluster, because a new controller must not wait for the next round of tasks. */
   look(): Promise<void> {
     this.#watching ??= this.#watch().finally(() => {
       this.#watching = null
@@ -75,7 +76,7 @@ export class MissingObjects implements ArchiveTask {
     return isStateless || restoredFrom > 0
   }
 
-  /** After the first time, only the partitions that lack something. */
+  /** After the first pass, checks only the partitions that have missing objects. */
   async #check(): Promise<void> {
     const { node, storeFor, clusterId, report } = this.#parts
     const before = this.#missing

@@ -1,4 +1,4 @@
-/** An object that a segment's record names, and whether the store has what the record says. */
+/** An object that a segment's metadata record references, and the check that the stored object matches that record. */
 
 import { TidelogError } from '../../base/errors.ts'
 import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
@@ -12,7 +12,7 @@ export interface NamedObject {
   readonly range: ArchivedRange
 }
 
-/** Asked of the store itself, past all caches; mostly one request. */
+/** Reads the object's directory from the store, bypassing all caches. Usually takes one request. */
 export async function directoryOf(
   { clusterId, storeFor }: Pick<ArchiveParts, 'clusterId' | 'storeFor'>,
   { partition, range }: NamedObject,

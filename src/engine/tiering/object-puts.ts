@@ -1,9 +1,10 @@
 /**
- * How an object gets into the store, for uploads and for what takes the place of something damaged:
+ * Writes one object to the store, for an upload or to replace a corrupt object:
  *
- *     batches out of a copy ──► put ──► its end is read back
+ *     batches from a replica ──► put ──► read the object's tail back
  *
- * A store that is away is waited for. What nobody came to note in the metadata is only in the way, until the sweep.
+ * While the store is unreachable, requests are retried. An object that is never recorded in the metadata only takes up
+ * space until the sweep deletes it.
  */
 
 import type { BufferPool } from '../../base/buffer-pool.ts'
@@ -33,11 +34,11 @@ export interface Wanted {
   readonly from: Offset
   readonly to: Offset
   readonly name: ObjectName
-  /** As an object says whose place this one takes. */
+  /** Producer and transaction state from the object that this one replaces. */
   readonly before?: KnownOfEnd | null
   /**
-   * Asked before each put, with what the object has; throws where it is not wanted, or not any more. `isUnanswered`: what it lacks other nodes
-   * may have, which did not answer.
+   * Called before each put with the object's directory. Throws if the object is not wanted, or no longer wanted.
+   * `isUnanswered` is true if nodes that did not respond may have records that the object lacks.
    */
   readonly check: (part: ObjectPart, isUnanswered: boolean) => void
 }
@@ -46,11 +47,11 @@ export interface StoredObject {
   readonly key: string
   readonly part: ObjectPart
   readonly range: ArchivedRange
-  /** What no copy has. */
+  /** Offset ranges that no replica could supply. */
   readonly lost: readonly Stretch[]
-  /** The seal file lacks a transaction that the batches show; the object goes by the batches. */
+  /** True if the seal file lacks a transaction that the batches show. The object then follows the batches. */
   readonly isContradicted: boolean
-  /** False where the store never gives it back as it was put. */
+  /** False if no read-back returned the bytes that were uploaded. */
   readonly isSound: boolean
 }
 
@@ -71,7 +72,7 @@ export class ObjectPuts {
     )
   }
 
-  /** From `from` on as much as an object takes, up to `to`. */
+  /** Uploads one object that starts at `from` and ends at `to` or at the object size limit. */
   async put(wanted: Wanted, pool: BufferPool): Promise<StoredObject> {
     const { partition, segment, from, to, name, before = null } = wanted
     const parts = this.#parts
@@ -89,19 +90,19 @@ export class ObjectPuts {
       await object.fill(this.#pace)
       return object.finish(before)
     }
-    // Retention may take the segment meanwhile: its files stay for so long.
+    // Retention may delete the segment meanwhile, so keep its files until the read ends.
     const written = await (copy === null ? write() : copy.holding(write))
     const ref = partitionRef(name)
     const key = partitionObjectKey({ clusterId: parts.clusterId, partition, base: from, object: ref })
     const attempts = await this.#store(key, written, part => wanted.check(part, object.isUnanswered))
-    // After a single attempt nobody has its memory any more.
+    // After a single attempt, no request can still be using the object's buffers.
     if (attempts === 1) object.giveBack()
     const { part } = written
     const { lost, isContradicted } = object
     return { key, part, range: rangeOf(ref, part), lost, isContradicted, isSound: attempts !== null }
   }
 
-  /** How many puts it took, or null where it is never read back as it was put. */
+  /** Returns the number of put attempts, or null if no read-back matched the upload. */
   async #store(
     key: string,
     { body, crc32c, part }: WrittenObject,
@@ -133,20 +134,23 @@ async function getOrNull(store: ReturnType<ArchiveParts['storeFor']>, key: strin
 }
 
 const unfitWaitMs = 60_000
-/** Somebody has to hear of it, though not each time. */
+/** Minimum interval between two reports of the same error code to the operator. */
 const tellAgainMs = 600_000
 
 /** For background work: a store that is unreachable, or denies access, delays the work and does not fail it. */
 class RetryPolicy {
   readonly #parts: Pick<ArchiveParts, 'life' | 'clock' | 'random' | 'report'>
-  /** By code, when it was last told. */
+  /** When each error code was last reported. */
   readonly #toldMs = new Map<string, number>()
 
   constructor(parts: Pick<ArchiveParts, 'life' | 'clock' | 'random' | 'report'>) {
     this.#parts = parts
   }
 
-  /** Rejects with what asking again does not change (`STORE_MISSING`, `CLOSED`). `what` is for people. */
+  /**
+   * Retries `ask` until it succeeds. Rejects with errors that a retry cannot fix (`STORE_MISSING`, `CLOSED`). `what`
+   * names the operation in log messages.
+   */
   until<T>(what: string, ask: () => Promise<T>): Promise<T> {
     return askAgain(ask, async (waitMs, error) => {
       if (error.code === 'STORE_DENIED' || error.code === 'STORE_UNFIT' || waitMs === waitMsMax) this.#tell(what, error)
@@ -154,7 +158,7 @@ class RetryPolicy {
     })
   }
 
-  /** From half to the whole, so that those who wait do not all come back at once. */
+  /** Adds jitter (50% to 100% of `waitMs`), so that waiting requests do not all retry at once. */
   #spread(waitMs: number): number {
     return Math.ceil((waitMs * (256 + this.#parts.random.bytes(1).readUInt8())) / 512)
   }

@@ -1,4 +1,4 @@
-/** What the pieces of the archive have in common: the store, the node, the logs on its disk. */
+/** The dependencies that the components of tiered storage share: the object store, the node and its local logs. */
 
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
@@ -18,14 +18,17 @@ import type { OtherCopies, Topic } from '../api/storage.ts'
 import type { Lifetime } from './lifetime.ts'
 import type { StoreUse } from './request-gate.ts'
 
-/** What a person should hear of; `problem` asks for one who does something. */
+/** An event for the broker log. An `archive problem` needs action from the operator. */
 export interface ArchiveEvent {
   readonly event: 'archive' | 'archive problem'
   readonly what: string
 }
 
 export interface ArchiveParts {
-  /** Requests are counted by what they are for. They end with `CLOSED` when the archive ends. */
+  /**
+   * Returns a view of the store that counts requests under the given purpose. Requests fail with `CLOSED` when tiered
+   * storage shuts down.
+   */
   readonly storeFor: (use: StoreUse) => ObjectStore
   /** For journals: acknowledgements wait for these requests, so one that takes unusually long is sent again. */
   readonly urgentStore: ObjectStore
@@ -36,27 +39,33 @@ export interface ArchiveParts {
   readonly clusterId: ClusterId
   readonly nodeId: NodeId
   readonly node: () => Node
-  /** Raises the cluster's feature level where the command needs that. */
+  /** Proposes a metadata command, and first raises the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly copies: StoredCopies
   readonly compute: Pick<Compute, 'fileSum'>
   readonly logs: LogStore
   readonly topics: () => readonly Topic[]
-  /** Null where there are no other nodes. */
+  /** Access to the replicas on other nodes. Returns null if there are no other nodes. */
   readonly others: () => OtherCopies | null
-  /** Never given before. The node is registered. */
+  /** Returns an object name that was never used before. The node must be registered. */
   readonly nextName: () => ObjectName
-  /** For what takes the place of something damaged. */
+  /** Returns a name for an object that replaces a corrupt one. */
   readonly nextMendingName: () => ObjectName
   readonly report: (event: ArchiveEvent) => void
 }
 
-/** Nobody has changed the topic's configs, or deleted it, since it was read: who decides by them asks before each step. */
+/**
+ * Whether the topic still exists with the configs that it had when it was read. Code that acts on those configs checks
+ * this before each step.
+ */
 export function isAsBefore({ node }: Pick<ArchiveParts, 'node'>, { id, configs }: Topic): boolean {
   return node().metadata.topics.get(id)?.configs === configs
 }
 
-/** What the cluster made of a command; null where nobody knows: whoever looks at the metadata later does. */
+/**
+ * Proposes a command and returns its outcome. Returns null if the outcome is unknown; a later read of the metadata
+ * shows it.
+ */
 export async function decided({ propose, life }: Pick<ArchiveParts, 'propose' | 'life'>, command: Command) {
   try {
     return await life.within(() => propose(command))
@@ -66,18 +75,21 @@ export async function decided({ propose, life }: Pick<ArchiveParts, 'propose' | 
   }
 }
 
-/** A piece of work that is looked for now and then. One look at a time; a look that fails is told, and the next one comes. */
+/**
+ * A periodic background task. Only one `look` runs at a time. A failed run is reported, and the next run still takes
+ * place.
+ */
 export interface ArchiveTask {
   readonly name: string
   look(): Promise<void>
 }
 
-/** What the copies of the metadata in the store say. */
+/** A read-only view of the metadata snapshots in the store. */
 export interface MetadataCopiesView {
-  /** Something may be uploaded, released or deleted now. */
+  /** Whether this node may now upload, delete local replicas of uploaded segments, and delete objects. */
   readonly isOpen: boolean
-  /** The newest copy that was read back has that segment archived whole. */
+  /** Whether the newest snapshot that was read back records the segment as fully uploaded. */
   saysArchived(partition: PartitionId, segment: SegmentId): boolean
-  /** For whoever runs the node; null when all is well. */
+  /** A problem to show to the operator, or null if there is none. */
   readonly problem: string | null
 }

@@ -1,6 +1,7 @@
 /**
- * The objects in which relayed requests and responses cross zones. Nothing durable names them, and their receiver reads them within seconds.
- * The controller deletes them by age, whoever put them, so those of a dead node or of a cluster before its restore go as well.
+ * The objects in which relayed requests and responses cross zones. No durable state references them, and the receiver
+ * reads them within seconds. The controller deletes them by age, whichever node wrote them. That also removes the
+ * objects of a dead node, and those from before a restore.
  */
 import { crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
@@ -9,14 +10,17 @@ import type { RelayStore } from '../api/services.ts'
 import type { ArchiveParts, ArchiveTask } from './parts.ts'
 
 const ageMs = 60_000
-/** Without traffic only a put that arrives late can leave an object, and lists cost money. */
+/**
+ * Listing interval without traffic. Only a put that arrives late can then leave an object behind, and listings cost
+ * money.
+ */
 const idleLookMs = 3_600_000
 
 export class RelayObjects implements RelayStore, ArchiveTask {
   readonly name = 'the deletion of relay objects'
   readonly #parts: ArchiveParts
   readonly #folder: string
-  /** Random: two clusters that come from one restore share incarnations. */
+  /** A random id of this process, because two clusters restored from the same state share incarnation numbers. */
   #process: string | null = null
   #count = 0
   #lookedMs = Number.NEGATIVE_INFINITY
@@ -67,7 +71,7 @@ export class RelayObjects implements RelayStore, ArchiveTask {
     }
   }
 
-  /** Whether there were any objects, old or not. */
+  /** Deletes expired objects. Returns whether the listing had any objects, expired or not. */
   async #removeOld(): Promise<boolean> {
     const store = this.#parts.storeFor('delete')
     let hasAny = false

@@ -1,7 +1,8 @@
 /**
- * Puts into the store anew what was found damaged there, out of any node's copy, under a new name. With the change of the record the old object
- * is condemned, so the new one has every record that the old one had: one that lacks any is not even put. Of a segment that was released
- * there is no copy to mend it with.
+ * Repairs an object that was found corrupt in the store: uploads it again from any node's replica, under a new name.
+ * Updating the segment's metadata record marks the old object for deletion. The new object must therefore have every
+ * record that the old one had, and it is not uploaded otherwise. A segment whose local replicas were deleted cannot be
+ * repaired.
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -15,10 +16,12 @@ import type { NamedObject } from './named-object.ts'
 import type { ObjectPuts } from './object-puts.ts'
 import { type ArchiveParts, decided } from './parts.ts'
 
-/** Nobody needs it any more, as retention was faster; or it has less than what it was to replace. */
+/**
+ * Thrown when retention has already removed the object, or when the replacement has fewer records than the original.
+ */
 class Unwanted extends Error {}
 
-/** Whether it is whole again. `before`: the object's directory, where that can still be read. */
+/** Returns whether the object was repaired. `before` is the old object's directory, if it is still readable. */
 export async function mend(
   parts: ArchiveParts,
   puts: ObjectPuts,
@@ -61,10 +64,16 @@ export async function mend(
   return (await decided(parts, { do: 'setArchived', ...about, archive: mended }))?.ok === true
 }
 
-/** Whether the directory's lists are those of the whole segment, from an uploader that knew the producers. */
+/**
+ * Whether the directory's transaction lists cover the whole segment and were written by an uploader that had the
+ * producer state.
+ */
 const isOfSegment = (part: ObjectPart): boolean => part.ended === null && doubtOf(part) === 'none'
 
-/** Whether all that the old object has of these offsets is in `part`. Where its directory cannot be read, only its sum tells which holes it had. */
+/**
+ * Whether `part` has every record that the old object has in these offsets. If the old directory is unreadable, only
+ * the old checksum can show that both have the same holes.
+ */
 function hasAllOf(old: ArchivedRange, before: ObjectPart | null, part: ObjectPart): boolean {
   if (before !== null)
     return part.holes.every(({ from, to }) => before.holes.some(one => one.from <= from && to <= one.to))

@@ -1,7 +1,8 @@
 /**
- * The one limit for requests to the store that nobody waits for at a socket: eight under way, and when one has ended the most urgent goes
- * next. So a backlog of uploads, a scrub or a sweep takes no connection from what decides whether the node may use the store at all.
- * Reads for consumers have a limit of their own (`objects/store-gets.ts`).
+ * Limits background requests to the object store (those that no client is waiting for) to eight in flight. When one
+ * ends, the most urgent waiting request starts. A backlog of uploads, a scrub or a sweep therefore cannot starve the
+ * metadata requests that decide whether the node may use the store at all. Reads for consumers have their own limit
+ * (`objects/store-gets.ts`).
  */
 import type { Lifetime } from './lifetime.ts'
 
@@ -13,7 +14,7 @@ export type BackgroundUse = (typeof urgency)[number]
 
 export class RequestGate {
   readonly #life: Pick<Lifetime, 'within'>
-  /** Each task asks for one thing after the other, and there are few of them: so few wait. */
+  /** These queues stay short, because there are few tasks and each sends one request at a time. */
   readonly #waiting = new Map(urgency.map(use => [use, [] as (() => void)[]]))
   #underWay = 0
 
@@ -22,7 +23,7 @@ export class RequestGate {
   }
 
   async run<T>(use: BackgroundUse, ask: () => Promise<T>): Promise<T> {
-    // Who waits is given the place of one that has ended.
+    // A waiting request inherits the slot of a request that has ended, so it does not raise the count.
     if (this.#underWay < underWayMax) this.#underWay++
     else await this.#life.within(() => new Promise<void>(resolve => this.#waiting.get(use)?.push(resolve)))
     try {
@@ -43,5 +44,5 @@ export class RequestGate {
   }
 }
 
-/** What a request is for. */
+/** The purpose of a request. */
 export type StoreUse = 'upload' | 'read' | 'metadata' | 'delete' | 'scrub' | 'journal' | 'relay'

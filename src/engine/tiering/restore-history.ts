@@ -1,7 +1,7 @@
 /**
- * What an object store, and restores from it, mean for those who keep state in records: the groups. Their log may begin anew only where
- * the store has the new beginning, or a restore would find nothing; and what they committed beyond the records that came back is no
- * position any more.
+ * What the object store and restores from it mean for the group coordinator, which keeps its state in records. The
+ * coordinator may advance the start of its log only when the store has the rewritten state; otherwise a restore would
+ * find nothing. After a restore, a committed offset beyond the restored records is no longer a valid position.
  */
 
 import type { Offset } from '../../base/ids.ts'
@@ -21,7 +21,10 @@ export interface HistoryParts {
 
 const lookAgainMs = 1000
 
-/** Of whatever engine is asked for then: one is made with it, before its node is there. */
+/**
+ * Reads the fields of `engine` only when a method is called, because the history is created with the engine, before the
+ * node exists.
+ */
 export function historyOf(engine: HistoryParts): History {
   return {
     restoredEnd: id => restoredEnd(engine.node.metadata, id),
@@ -32,7 +35,7 @@ export function historyOf(engine: HistoryParts): History {
       await engine.seal(id.topicId, id.index)
       const sealed = engine.node.metadata.partition(id)?.chain.findLast(segment => segment.end !== null)
       const end = sealed?.end ?? 0
-      // It stops, or another node leads by now.
+      // The seal did not happen: this node is shutting down, or another node leads the partition by now.
       if (end < written) return false
       try {
         while (!isStored(engine.node, archive, id, end as Offset)) await archive.parts.life.sleep(lookAgainMs)
@@ -45,7 +48,10 @@ export function historyOf(engine: HistoryParts): History {
   }
 }
 
-/** Where the store is not this life's any more nobody will restore from what it writes. */
+/**
+ * Whether the store has all sealed segments up to `end`. Also true if this cluster instance no longer owns the store,
+ * because no restore will use what it writes.
+ */
 function isStored({ metadata }: Node, { copies, problem }: Archive, id: PartitionId, end: Offset): boolean {
   const chain = metadata.partition(id)?.chain ?? []
   const isWaiting = chain.some(

@@ -1,8 +1,9 @@
 /**
- * Reads and checks everything in the store once in `tidelog.store.scrub.days`, so that damage is found, and mended, while a copy is left: one
- * object after the other, evenly over the days, by Raft's leader. Copies of the metadata say how far it has come, so that the next life goes on there.
+ * Reads and verifies every object in the store once per `tidelog.store.scrub.days`, so that corruption is found and
+ * repaired while a replica still exists. The Raft leader checks one object at a time, spread evenly over the period.
+ * Metadata snapshots record its progress, so that the next incarnation resumes there.
  *
- * What others have found suspect does not wait for its turn.
+ * Objects that other code has marked as suspect are checked first.
  */
 
 import type { Offset } from '../../base/ids.ts'
@@ -18,9 +19,12 @@ import { ObjectPuts } from './object-puts.ts'
 import type { ArchiveParts, ArchiveTask } from './parts.ts'
 import { mend } from './repair.ts'
 
-/** What a single read cannot be trusted with is read once more before anybody is told. */
+/** An object that seems corrupt is read a second time before it is reported. */
 const readsMax = 2
-/** Of one look: then it is asked again whether this is still wanted, and told where a round will not be done in its time. */
+/**
+ * Time limit of one `look`. After it, the scrubber checks again whether it should still run, and reports if the round
+ * will not finish within its period.
+ */
 const lookMsMax = 600_000
 
 interface Damaged {
@@ -36,10 +40,10 @@ export class Scrubber implements ArchiveTask {
   readonly #copies: ScrubbedCopies
   checked = 0
   readonly #puts: ObjectPuts
-  /** Of the object at hand, where it could be read. */
+  /** The directory of the object being checked, or null if it could not be read. */
   #directory: ObjectPart | null = null
   #isLate = false
-  /** By object: never more than the metadata name. */
+  /** Keyed by object, so the map never holds more entries than the metadata has objects. */
   readonly #suspects = new Map<string, NamedObject>()
 
   constructor(parts: ArchiveParts, copies: ScrubbedCopies) {
@@ -48,12 +52,12 @@ export class Scrubber implements ArchiveTask {
     this.#puts = new ObjectPuts(parts, 'scrub')
   }
 
-  /** It is checked at the next look, where this node leads. */
+  /** Queues an object for the next `look`, which checks it if this node is the Raft leader. */
   suspect(named: NamedObject): void {
     this.#suspects.set(named.range.object, named)
   }
 
-  /** All objects that can be put anew. */
+  /** Marks as suspect every object that can be uploaded again from a local replica on some node. */
   suspectAllOnDisks(): void {
     const { metadata } = this.#parts.node()
     for (const partition of metadata.allPartitions()) {
@@ -86,7 +90,8 @@ export class Scrubber implements ArchiveTask {
     copies.scrubbed ??= { next: Math.floor((random.bytes(4).readUInt32BE() / 2 ** 32) * count), atMs: nowMs }
     const { next, atMs } = copies.scrubbed
     const everyMs = settings.scrubMs / count
-    // A clock that was set back would stop it for as long. A long sleep is not made up for, but what a look leaves to the next one is.
+    // If the clock was set back, continue now instead of pausing for that long. Catch up on work that the previous
+    // `look` left over, but not on a long suspension.
     const dueMs = nowMs < atMs ? nowMs : Math.max(atMs + everyMs, nowMs - lookMsMax - settings.taskIntervalMs)
     const due = this.#from(next % count, Math.min(Math.floor((nowMs - dueMs) / everyMs) + 1, count))
     const beganMs = clock.monotonicMs()
@@ -95,7 +100,7 @@ export class Scrubber implements ArchiveTask {
       if (tookMs >= lookMsMax) return this.#tellPace((tookMs + settings.taskIntervalMs) / i, count)
       if (!this.#isWanted) return
       copies.scrubbed = { next: (next + i + 1) % count, atMs: Math.floor(dueMs + i * everyMs) }
-      // The others wait for a store that is away.
+      // If the store is unreachable, leave the remaining objects for later.
       if (this.#isNamed(named) && !(await this.#check(named))) return
     }
     this.#isLate = false
@@ -122,7 +127,7 @@ export class Scrubber implements ArchiveTask {
     return count
   }
 
-  /** So many, from that place on; behind the last one comes the first. */
+  /** Returns `count` objects, starting at index `place` and wrapping around after the last one. */
   #from(place: number, count: number): NamedObject[] {
     const found: NamedObject[] = []
     for (const from of count > 0 ? [place, 0] : []) {
@@ -142,7 +147,10 @@ export class Scrubber implements ArchiveTask {
     return found
   }
 
-  /** False where the store did not answer, or is not this cluster's. */
+  /**
+   * Verifies one object and repairs it if needed. Returns false if the store did not respond or no longer belongs to
+   * this cluster.
+   */
   async #check(named: NamedObject): Promise<boolean> {
     let damaged: readonly Damaged[] = []
     this.#directory = null
@@ -150,7 +158,7 @@ export class Scrubber implements ArchiveTask {
       try {
         damaged = await this.#read(named)
       } catch (error) {
-        // A store that is away is told of elsewhere; this object's turn comes again.
+        // Other code reports an unreachable store. This object is checked again later.
         if (!isOfObject(error)) return this.#passOver(error)
         damaged = [{ from: named.range.base, to: named.range.end }]
       }
@@ -158,7 +166,7 @@ export class Scrubber implements ArchiveTask {
     }
     this.checked++
     if (damaged.length === 0 || !this.#isNamed(named)) return true
-    // All may be gone, or be somebody else's by now: then nothing is put there.
+    // The store may have been emptied, or taken over by another cluster instance. Upload nothing in that case.
     if (!(await this.#copies.lookAgain())) return false
     this.#tell(named, damaged, await this.#isMended(named))
     return true
@@ -177,7 +185,7 @@ export class Scrubber implements ArchiveTask {
     return false
   }
 
-  /** A block at a time: memory and the event loop are held for no more. */
+  /** Verifies one block at a time, which bounds memory use and the time for which the event loop is blocked. */
   async #read(named: NamedObject): Promise<readonly Damaged[]> {
     const store = this.#parts.storeFor('scrub')
     const { key, part: found } = await directoryOf(this.#parts, named)
@@ -198,7 +206,7 @@ export class Scrubber implements ArchiveTask {
     return damaged
   }
 
-  /** Retention may have taken it meanwhile. */
+  /** Whether the metadata still references the object. Retention may have removed it meanwhile. */
   #isNamed({ partition, range }: NamedObject): boolean {
     const { chain = [] } = this.#parts.node().metadata.partition(partition) ?? {}
     return chain.some(({ archive }) => archive.some(({ object }) => object === range.object))
@@ -215,7 +223,7 @@ export class Scrubber implements ArchiveTask {
 
 const runBytesMax = 8 << 20
 
-/** Neighbours that are asked for at once. */
+/** Groups adjacent blocks so that each group is fetched with one request. */
 function runsOf({ blocks }: ArchivedPart): PlacedBlock[][] {
   const runs: PlacedBlock[][] = []
   for (const block of blocks) {

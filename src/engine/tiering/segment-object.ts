@@ -1,8 +1,10 @@
 /**
- * Fills an object out of the copies of a segment. Batches are read out of its file and checked as for a consumer, in pieces, into the very
- * memory that the store is sent; so that what a disk cannot give is found out while others may still have it.
+ * Builds an object from the replicas of a segment. Batches are read from the segment file in pieces and verified as for
+ * a consumer, directly into the buffers that are sent to the store. Corruption on this disk is thus detected while
+ * other replicas may still have the records.
  *
- * What this node does not have, or has damaged, is asked of the others. What nobody has becomes a hole.
+ * Records that are missing or corrupt on this node are read from other replicas. Records that no replica has become a
+ * hole.
  */
 
 import type { BufferPool } from '../../base/buffer-pool.ts'
@@ -25,7 +27,10 @@ import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../../wire/r
 import { otherReplicas } from '../api/segment-place.ts'
 import type { ArchiveParts } from './parts.ts'
 
-/** Read at once, and by so much the event loop is held, for half a millisecond; small batches cost by their number. */
+/**
+ * Limits of one read. A piece blocks the event loop for about half a millisecond. With small batches, the cost depends
+ * on their number.
+ */
 const pieceBytesMax = 2 << 20
 const pieceBytesMin = 64 * 1024
 const pieceBatchesMax = 2000
@@ -33,19 +38,21 @@ const pieceBatchesMax = 2000
 export interface ObjectSource {
   readonly partition: PartitionId
   readonly log: PartitionLog
-  /** This node's; null where it has none. */
+  /** This node's replica, or null if it has none. */
   readonly copy: SegmentCopy | null
   readonly segment: Segment
   readonly from: Offset
   readonly to: Offset
-  /** When the next one began. */
+  /** When the next segment was opened. */
   readonly endedMs: number
 }
 
-/** What of an object's directory does not follow from its batches. */
+/** The parts of an object's directory that cannot be derived from its batches. */
 export interface KnownOfEnd extends KnownAtEnd {
   readonly timesSettled: boolean
-  /** Of the whole segment; null where the old directory does not have them, or may not. */
+  /**
+   * The transactions of the whole segment. Null if the old directory does not have them, or may not have all of them.
+   */
   readonly transactions: SegmentTransactions | null
 }
 
@@ -56,9 +63,9 @@ export interface Stretch {
 
 export class SegmentObject {
   readonly writer: PartitionObjectWriter
-  /** Found damaged just now, and nowhere to be had. */
+  /** Offset ranges that this upload found corrupt or missing, and that no other replica supplied. */
   readonly lost: Stretch[] = []
-  /** Something is missing here, and of the nodes that should have it none answered. */
+  /** True if records are missing locally and none of the nodes that should have them responded. */
   isUnanswered = false
   /** The seal file, or the old directory, lacks a transaction that the batches show. */
   isContradicted = false
@@ -66,7 +73,7 @@ export class SegmentObject {
   readonly #source: ObjectSource
   readonly #pool: BufferPool
   readonly #held: (() => void)[] = []
-  /** By the batches that came before. */
+  /** The size of the next read, adapted to the sizes of the batches read so far. */
   #pieceBytes = pieceBytesMin
 
   constructor(parts: ArchiveParts, source: ObjectSource, pool: BufferPool, writer: PartitionObjectWriter) {
@@ -76,11 +83,11 @@ export class SegmentObject {
     this.writer = writer
   }
 
-  /** Up to the source's end, or as much as an object takes. */
+  /** Adds batches up to the source's end, or until the object reaches its size limit. */
   async fill(pace: Pace): Promise<void> {
     const { writer } = this
     const { log, copy, to: end } = this.#source
-    /** Behind the last piece: the next one needs no look into the index. */
+    /** The offset and file position after the last piece, which saves the next read an index lookup. */
     let border: Border | null = null
     while (writer.end < end) {
       const isFirst = writer.bytes === 0
@@ -103,25 +110,29 @@ export class SegmentObject {
           border = { offset: writer.end, position: (read.position + piece.length) as Position }
         await pace.take(piece.length)
       } else if (request.bytesMax < room) {
-        // A batch that is longer than a piece.
+        // The next batch is larger than a piece, so retry with a larger read.
         this.#pieceBytes = room
       } else if (isFirst) throw new TidelogError('CORRUPT', `there is nothing at offset ${request.from}`)
       else return
     }
   }
 
-  /** What its end adds: the state of all producers, where the segment ends here. `before`: as an object says whose place this one takes. */
+  /**
+   * Writes the object's directory, with the state of all producers if the segment ends in this object. `before` is the
+   * state from the object that this one replaces.
+   */
   async finish(before: KnownOfEnd | null = null) {
     const { copy, segment, to } = this.#source
     const { writer } = this
     const endsSegment = writer.end === segment.end
-    // A seal file that cannot be read takes nothing from the records.
+    // An unreadable seal file must not prevent the upload of the records.
     const seal = copy === null ? null : await copy.seal().catch(() => null)
     const sealed = seal?.body.knowsProducers === true ? seal.body : null
     const stated = before?.transactions ?? (sealed === null ? null : statedIn(sealed))
     const isRight = stated !== null && writer.scan.agreesWith(stated, endsSegment)
     this.isContradicted = stated !== null && !isRight
-    // Without them aborted records would be shown: where the batches do not tell either, the object has to wait.
+    // Without the transaction lists, consumers would see aborted records. If the batches do not reveal them either, the
+    // upload has to wait.
     const transactions = isRight ? stated : writer.scan.found
     if (transactions === null) throw new TidelogError('CORRUPT', 'the outcome of one of its transactions is not known')
     const timesSettled = before?.timesSettled ?? seal?.body.timesSettled ?? false
@@ -131,15 +142,20 @@ export class SegmentObject {
     return writer.finish(known, timesSettled, transactions)
   }
 
-  /** Its memory may be used for the next one. Not where a request that had it may still be on its way. */
+  /**
+   * Returns the buffers to the pool for the next object. Do not call it while a request that uses them may still be in
+   * flight.
+   */
   giveBack(): void {
     for (const release of this.#held.splice(0)) release()
   }
 
   /**
-   * A restore asks coordinators how a transaction ended that was open at the end, and finds it by this time, which must lie within it. Producers are
-   * noted when the file has their batches, which may be too late; those that the segment began with are as the chain saw them, up to a tick too early,
-   * when the transaction before may not have ended.
+   * Clamps each producer's `seenAtMs` to the time during which the segment was open. A restore asks the coordinators
+   * for the outcome of a transaction that was open at the segment's end. It identifies the transaction by this time, so
+   * the time must lie within the transaction. The recorded time may be too late, because producers are recorded when
+   * their batches reach the segment file. For producers that the segment inherited, it is the chain's time, which may
+   * be up to a tick too early and fall within the previous transaction.
    */
   #inTime(producers: Parameters<typeof toProducers>[0]): ProducerState[] {
     const { endedMs, segment } = this.#source
@@ -149,7 +165,9 @@ export class SegmentObject {
     })
   }
 
-  /** As it lies, unless much of its memory would be held for nothing. */
+  /**
+   * Keeps the records in the buffer that they were read into. Copies them if much of that buffer would be held unused.
+   */
   #keep({ records, release }: Pick<SegmentRead, 'records' | 'release'>): Buffer {
     const [first] = records.chunks
     if (first?.length === records.length && release !== undefined && records.length >= first.buffer.byteLength * 0.75) {
@@ -164,7 +182,7 @@ export class SegmentObject {
     return buffer.bytes.subarray(0, at)
   }
 
-  /** With a turn for others where there are very many. */
+  /** Adds batches to the object, and yields to the event loop if there are very many. */
   async #add(batches: Buffer): Promise<void> {
     const seenAtMs = Math.min(this.#parts.clock.nowMs(), this.#source.endedMs)
     let [from, count, countAll] = [0, 0, 0]
@@ -181,7 +199,7 @@ export class SegmentObject {
     this.#pieceBytes = Math.min(Math.max(wanted, pieceBytesMin), pieceBytesMax)
   }
 
-  /** What this disk cannot give. */
+  /** Handles offsets that this disk cannot supply: reads them from another replica, or else leaves a hole. */
   async #pass(): Promise<void> {
     const { copy, log, to: end } = this.#source
     const from = this.writer.end
@@ -227,7 +245,10 @@ function statedIn({ aborted, producers }: SealBody): SegmentTransactions {
   return { aborted: toAborted(aborted), open: openAmong(toProducers(producers)) }
 }
 
-/** How much from the front on is whole batches of the segment that follow each other from `from` on, up to `to`. */
+/**
+ * Returns the length of the prefix of `records` that consists of valid, consecutive batches of the segment from offset
+ * `from` up to `to`.
+ */
 function soundBytes(records: Rope, { from, to }: Stretch, { leaderEpoch }: Segment): number {
   const bytes = Buffer.concat(records.chunks as Buffer[])
   let at = 0

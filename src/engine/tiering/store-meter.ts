@@ -1,6 +1,7 @@
 /**
- * The way of every request to the store: through the gate where nobody waits for it, and counted, since requests cost money, and a store
- * that fails is to be seen. Nothing is asked for that.
+ * Every request to the object store passes through here. Background requests go through the `RequestGate`. All requests
+ * are counted, because they cost money and because a failing store must be visible. The meter sends no requests of its
+ * own.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -15,17 +16,17 @@ import { RequestGate, type StoreUse } from './request-gate.ts'
 export type StoreOperation = 'put' | 'get' | 'list' | 'remove'
 
 const operations: readonly StoreOperation[] = ['put', 'get', 'list', 'remove']
-/** So long without a success, and the store counts as away. */
+/** The store counts as down after failing for this long without a success. */
 const awayMs = 60_000
 const dayMs = 86_400_000
-/** Beyond so many the requests of further topics count for none. */
+/** Requests are counted for at most this many topics. */
 const topicsMax = 100_000
 
 /** Counts are since the node's start. */
 export interface StoreFigures {
-  /** By operation, then by what it was for. */
+  /** By operation, then by purpose. */
   readonly requests: ReadonlyMap<StoreOperation, ReadonlyMap<StoreUse, number>>
-  /** By operation, then by the topic whose records they were about; those of no topic are left out. */
+  /** By operation, then by the topic of the object. Requests that concern no topic are left out. */
   readonly topicRequests: ReadonlyMap<StoreOperation, ReadonlyMap<TopicId, number>>
   /** By operation, then by the error's code. */
   readonly errors: ReadonlyMap<StoreOperation, ReadonlyMap<string, number>>
@@ -35,7 +36,7 @@ export interface StoreFigures {
   readonly keepsVersions: boolean
   readonly sentBytes: number
   readonly receivedBytes: number
-  /** Of what lies in the store, each byte times the days that it lay there. */
+  /** Storage used over time: the sum over all stored bytes of the days for which each was stored. */
   readonly byteDays: number
   readonly isUp: boolean
 }
@@ -55,7 +56,7 @@ export class StoreMeter {
   #byteDays = 0
   #room: { readonly bytes: number | null; readonly sinceMs: number }
   #failingSinceMs: number | null = null
-  /** The latest failure since the last success. A refusal does not pass by itself, unlike a timeout. */
+  /** The latest failure since the last success. Unlike a timeout, a refusal does not clear up on its own. */
   #failure: { readonly why: string; readonly isRefusal: boolean } | null = null
 
   constructor(store: ObjectStore, clock: Clock, life: Lifetime) {
@@ -67,8 +68,9 @@ export class StoreMeter {
   }
 
   /**
-   * Room costs by time, and only whoever adds up all partitions knows how much it is. Between two who say so it was the mean of both; before
-   * the first one as much as he says.
+   * Records the current size of the stored data, for `byteDays`. Storage is billed by time, and only a caller that sums
+   * up all partitions knows the size. Between two calls the size is taken as the mean of both values; before the first
+   * call, as the first value.
    */
   noteRoom(bytes: number): void {
     const { bytes: before, sinceMs } = this.#room
@@ -153,13 +155,13 @@ export class StoreMeter {
       const code = error instanceof TidelogError ? error.code : 'OTHER'
       if (code === 'CLOSED') throw error
       add(this.#errors.get(operation), code)
-      // Whoever says that there is no such object is there.
+      // A "no such object" response proves that the store is up.
       if (code === 'STORE_MISSING') this.#failingSinceMs = null
       else this.#failingSinceMs ??= startedMs
       if (code === 'STORE_MISSING') this.#failure = null
       // Failed deletes have their own log line and metric, and lose nothing.
       else if (operation !== 'remove' && isStoreError(error)) {
-        // An unfit read may be a matter of one damaged object.
+        // `STORE_UNFIT` on a read may concern just one corrupt object.
         const isRefusal = code === 'STORE_DENIED' || (code === 'STORE_UNFIT' && operation !== 'get')
         this.#failure = { why: error.message, isRefusal }
       }

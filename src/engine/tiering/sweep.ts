@@ -1,11 +1,12 @@
 /**
- * Looks for objects that belong to nobody (`objects/orphans.ts`) and deletes them: a folder of the store a minute, by Raft's leader, and more
- * often where they are to go so soon that a round through all would take longer. It has brakes, since a mistake here would cost data:
+ * Finds and deletes orphaned objects (`objects/orphans.ts`). The Raft leader sweeps one folder of the store per minute,
+ * or faster if a round through all folders would otherwise take longer than the age at which orphans are deleted. A
+ * mistake here would lose data, so there are safeguards:
  *
- * - the first round of each life only counts;
- * - an orphan is old by the store's own clock;
- * - before each deletion the store is asked whether this cluster still counts;
- * - where more than a few are to go at once, nothing does any more, unless whoever runs the node allows it (`goOn`).
+ * - the first round after each start only counts orphans;
+ * - an orphan's age is measured by the store's own clock;
+ * - before each deletion, the sweeper checks that this cluster still owns the store;
+ * - if a folder has more than a few orphans, all deletion stops until the operator allows it (`goOn`).
  */
 
 import { mayDeleteByAge } from '../../io/clock.ts'
@@ -18,7 +19,7 @@ import type { ArchiveParts, ArchiveTask } from './parts.ts'
 
 const foldersCount = 256
 const folderMsMax = 60_000
-/** More than this many in a folder, and more than that share of it, are no accident of single uploads. */
+/** A folder that exceeds both this count and this share of orphans has more than failed uploads can explain. */
 const orphansMax = 100
 const orphanShareMax = 0.01
 const keysMax = 1000
@@ -35,16 +36,16 @@ export class Sweeper implements ArchiveTask {
   readonly #copies: Pick<MetadataCopies, 'isOpen' | 'lookAgain'>
   readonly #orphans = new Map<number, number>()
   #folder = 0
-  /** Folders that were only counted. */
+  /** How many folders the first round, which deletes nothing, has counted so far. */
   #counted = 0
   #lookedMs = Number.NEGATIVE_INFINITY
   #removed = 0
   #stopped: string | null = null
   #stoppedAt = 0
   #examples: readonly string[] = []
-  /** Folders that may lose as much as there is. */
+  /** For how many more folders the operator has lifted the limit on deletions. */
   #allowed = 0
-  /** How often somebody has allowed it. */
+  /** How many times the operator has resumed the sweep. */
   #wishes = 0
 
   constructor(parts: ArchiveParts, copies: Pick<MetadataCopies, 'isOpen' | 'lookAgain'>) {
@@ -57,7 +58,10 @@ export class Sweeper implements ArchiveTask {
     return { orphans, removed: this.#removed, stopped: this.#stopped, examples: this.#examples }
   }
 
-  /** Somebody has looked, and wants them gone: for one round through all folders, from the one on where it stopped. */
+  /**
+   * Resumes a stopped sweep after the operator has confirmed the deletion. Lifts the limit for one round through all
+   * folders, starting at the folder where the sweep stopped.
+   */
   goOn(): void {
     if (this.#stopped === null) return
     this.#wishes++
@@ -72,18 +76,18 @@ export class Sweeper implements ArchiveTask {
     const now = clock.monotonicMs()
     const folderMs = Math.min(settings.sweepAgeMs / foldersCount, folderMsMax)
     if (!node().isLeader || !this.#copies.isOpen || now - this.#lookedMs < folderMs) return
-    // A folder has no clock of its own: it tells this machine's time.
+    // A store that is a local directory has no clock of its own and reports this machine's time.
     if (!mayDeleteByAge(clock)) return
     this.#lookedMs = now
     const wishes = this.#wishes
     try {
       await this.#sweep(this.#folder)
     } catch (error) {
-      // The same folder again, when the next one is due.
+      // Retry the same folder at the next interval.
       if (isStoreError(error)) return
       throw error
     }
-    // It has been told meanwhile where to go on.
+    // `goOn` was called meanwhile and has already set the next folder.
     if (wishes !== this.#wishes) return
     this.#folder = (this.#folder + 1) % foldersCount
     this.#allowed = Math.max(0, this.#allowed - 1)
@@ -135,7 +139,7 @@ export class Sweeper implements ArchiveTask {
     const store: ObjectStore = this.#parts.storeFor('delete')
     for (let from = 0; from < keys.length; from += keysMax) {
       if (!(await this.#copies.lookAgain())) return
-      // By the newest state, which may have changed while the store was asked.
+      // Check again against the latest metadata, which may have changed during the requests to the store.
       const known = new Orphans(this.#parts.node().metadata)
       const some = keys.slice(from, from + keysMax).filter(key => isOrphan(known, key))
       if (some.length === 0) continue

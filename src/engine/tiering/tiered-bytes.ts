@@ -1,17 +1,17 @@
-/** How much of a partition is in the store, and how much waits to get there. */
+/** How many bytes of a partition are in the object store, and how many are waiting for upload. */
 import { archivedBytes, archivedEnd, isArchived, isGivenUp, type Partition } from '../../chain/segment.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { SegmentPlace } from '../api/storage.ts'
 
 export interface ArchiveShare {
   readonly archivedBytes: number
-  /** Of segments that are sealed. */
+  /** Bytes of sealed segments that are not uploaded yet. `Archive.shareOf` adds the open segment. */
   readonly waitingBytes: number
-  /** When the oldest segment was begun that is not whole in the store; null where there is none with records. */
+  /** Creation time of the oldest segment with records that is not fully uploaded. Null if there is none. */
   readonly waitingSinceMs: number | null
 }
 
-/** Records never change, and a chain may have thousands of segments. */
+/** Cached by metadata record: records are immutable, and a chain may have thousands of segments. */
 const known = new WeakMap<Partition, ArchiveShare>()
 
 export function archiveShareOf(record: Partition): ArchiveShare {
@@ -36,7 +36,7 @@ export function archiveShareOf(record: Partition): ArchiveShare {
 
 const knownPlaces = new WeakMap<Partition, Readonly<Record<SegmentPlace, number>>>()
 
-/** How many of its segments lie where. */
+/** Counts the partition's segments by location: on disk, in the store, or both. */
 export function placesOf(record: Partition): Readonly<Record<SegmentPlace, number>> {
   const before = knownPlaces.get(record)
   if (before !== undefined) return before

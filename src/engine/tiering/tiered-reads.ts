@@ -1,6 +1,6 @@
 /**
- * One partition's records that lie in the store and not on this node's disk, as its readers see them. A slow store is not an error: a
- * fetch ends without these records, and the next one finds them.
+ * Reads one partition's records that are in the object store but not on this node's disk. A slow store is not an error:
+ * the fetch returns without these records, and the next fetch gets them.
  */
 
 import type { Offset } from '../../base/ids.ts'
@@ -22,7 +22,7 @@ export interface ArchivedReadsParts {
 
 export type ArchivedOutcome = Pick<ReadOutcome, 'error' | 'records' | 'release' | 'isLate'>
 
-/** For a look-up by time: nobody polls for that. */
+/** How long an offset lookup by timestamp waits for the store. Unlike with fetches, clients do not poll for it. */
 const lookUpWaitMs = 10_000
 
 export class ArchivedReads {
@@ -59,18 +59,24 @@ export class ArchivedReads {
     }
   }
 
-  /** Of `[from, to)`, those that may have a record as late as `sinceMs`. Rejects with OVERLOADED where the store does not give them. */
+  /**
+   * Yields the batches in `[from, to)` that may contain a timestamp of `sinceMs` or later. Rejects with OVERLOADED if
+   * the store does not deliver them.
+   */
   batches(from: Offset, to: Offset, sinceMs: number): AsyncGenerator<ArchivedBatch> {
     const wanted = { from, to, sinceMs, waitMs: lookUpWaitMs }
     return this.#parts.reader.batches(this.#id, this.#segmentsFor(from), wanted)
   }
 
-  /** Of the stretch around an offset, up to `end`; null where it is damaged. Rejects with OVERLOADED where the store does not say it in time. */
+  /**
+   * Returns the transactions of the uploaded range that contains `offset`, and that range's `end`. `known` is null if
+   * the object is corrupt. Rejects with OVERLOADED if the store does not respond in time.
+   */
   transactionsAt(offset: Offset): Promise<{ readonly known: SegmentTransactions | null; readonly end: Offset }> {
     return this.#parts.reader.transactionsAt(this.#id, this.#segmentsFor(offset), offset, lookUpWaitMs)
   }
 
-  /** What this node has itself is not asked for ahead. */
+  /** Leaves out later segments that this node has locally, so that they are not prefetched from the store. */
   #segmentsFor(from: Offset): ArchivedSegments {
     const wanted = this.#segmentAt(from)?.id
     return offset => {

@@ -1,8 +1,9 @@
 /**
- * What this node does in the object store: uploads sealed segments, lets go of files that the store has, reads them back, keeps copies of
- * the metadata there, and deletes. Each of these is a class beside this file; here they are put together, and given their turns.
+ * Tiered storage on this node: uploads sealed segments, deletes local files that the store has, reads records back,
+ * keeps metadata snapshots in the store, and deletes objects. Each job is a class in this folder. This file assembles
+ * them and schedules their tasks.
  *
- * Order of life: made with the engine, `start` when the node takes part, `close` before it leaves.
+ * Lifecycle: created with the engine, `start` once the node takes part in the cluster, `close` before it leaves.
  */
 
 import type { TidelogError } from '../../base/errors.ts'
@@ -42,15 +43,18 @@ import { Uploader } from './uploader.ts'
 export interface ArchiveOptions
   extends Omit<ArchiveParts, 'storeFor' | 'urgentStore' | 'life' | 'nextName' | 'nextMendingName'> {
   readonly store: ObjectStore
-  /** As people write it, without secrets. */
+  /** The store's URL as the operator writes it, without secrets. */
   readonly storeUrl: string
   readonly older: MetadataCopiesParts['older']
   readonly saveMetadata: () => Promise<void>
-  /** The disk cannot be trusted any more, or an invariant is broken; the process must stop. */
+  /** Stops the process: the disk can no longer be trusted, or an invariant is broken. */
   readonly fail: (error: unknown) => void
 }
 
-/** While a partition waits for its producer state: when the log first says so, how often again, and the longest pause between tries. */
+/**
+ * While a partition waits for its producer state: the delay before the first log message, the interval between later
+ * ones, and the longest pause between retries.
+ */
 const producersTellMs = 500
 const producersTellAgainMs = 60_000
 const producersRetryMsMax = 2_000
@@ -60,12 +64,12 @@ const servingMsMax = 5_000
 export class Archive {
   readonly parts: ArchiveParts
   readonly reader: ArchiveReader
-  /** Whoever uploads, releases or deletes asks them first. */
+  /** The metadata snapshots. Uploads, local retention and deletions first check here that the store may be used. */
   readonly copies: MetadataCopies
   readonly sweeper: Sweeper
   readonly relayObjects: RelayObjects
   readonly uploader: Uploader
-  /** Of what else depends on the store. */
+  /** Supplies a health warning from other components that depend on the store. */
   otherWarning: () => string | null = () => null
   readonly #options: ArchiveOptions
   readonly #life: Lifetime
@@ -127,20 +131,21 @@ export class Archive {
     ]
   }
 
-  /** Before `start`. */
+  /** Must be called before `start`. */
   addTask(task: ArchiveTask): void {
     this.#tasks.push(task)
   }
 
-  /** For a partition of this node. */
+  /** Returns the reader of uploaded records for a partition of this node. */
   readsOf(id: PartitionId): ArchivedReads {
     const { clock, settings, node } = this.#options
     return new ArchivedReads(id, { clock, node, reader: this.reader, fetchWaitMs: () => settings.fetchWaitMs })
   }
 
   /**
-   * What idempotent producers had written at the end of a segment that lies only in the store: after a restore. The partition waits for as long
-   * as the store is away: without its producers it would store retries twice, and show the records of open transactions as committed.
+   * Reads the producer state at the end of a segment that exists only in the store, as after a restore. The partition
+   * waits for as long as the store is unreachable. Without that state it would store retried batches twice, and expose
+   * the records of open transactions as committed.
    */
   async producersAtEnd(id: PartitionId, segment: SegmentId): Promise<readonly ProducerState[]> {
     const { clock, clusterId, node } = this.#options
@@ -162,13 +167,13 @@ export class Archive {
     const partsOf = async (range: ArchivedRange) => {
       const { base, end, object } = range
       const key = partitionObjectKey({ clusterId, partition: id, base, object })
-      // The store may damage a response.
+      // Retry once, because the store may corrupt a response.
       const load = () => loadParts(patient, key, range)
       const parts = await load().catch(error => (isOfObject(error) ? load() : Promise.reject(error)))
       return Promise.all(parts.map(part => completePart(patient, key, part, endedMs.get(end) ?? null)))
     }
     const ended = chain[last]
-    // A restore may have cut off replicated segments behind the last stored one.
+    // A restore may have truncated replicated segments that followed the last stored one.
     const isStillStored =
       node().metadata.partition(id)?.config.flush === 'store' ||
       (ended === undefined ? 0 : writtenAs(ended)) >= node().metadata.restoredFrom
@@ -189,12 +194,14 @@ export class Archive {
     return this.#meter.figures
   }
 
-  /** Told by whoever adds it up, so that it is known what it costs. */
+  /**
+   * Records the total size of the stored data, for the cost metrics. The code that sums up all partitions calls this.
+   */
   noteRoom(bytes: number): void {
     this.#meter.noteRoom(bytes)
   }
 
-  /** Of one partition, with what its open segment holds here. */
+  /** The uploaded and waiting bytes of one partition. Waiting bytes include the local replica of its open segment. */
   shareOf({ topicId, index }: PartitionId): ArchiveShare {
     const { node, copies } = this.#options
     const record = node().metadata.partition({ topicId, index })
@@ -207,7 +214,7 @@ export class Archive {
     return { ...share, waitingBytes: share.waitingBytes + open.bytes, waitingSinceMs }
   }
 
-  /** Why nothing is done in the store, for whoever runs the node; null when all is well. */
+  /** The reason why this node does not use the store, worded for the operator. Null if there is none. */
   get problem(): string | null {
     return this.copies.problem
   }
@@ -222,13 +229,15 @@ export class Archive {
   }
 
   /**
-   * Clients come first: what is asked of the store in the beginning would take a start's time. In a cluster another node may write by now what
-   * this one was to, so that the wait has an end. Then each task has its first look at once, and the next one a while after each has ended.
+   * Starts the background tasks once the node serves clients, because their first store requests would slow down the
+   * start. That wait has a time limit: in a cluster, another node may by now lead the partitions that this one was
+   * waiting for. Each task then runs at once, and again a fixed interval after each run ends.
    */
   async start(serving: Promise<void>, tried: Promise<void> | undefined): Promise<void> {
     const served = serving.then(() => 'served')
     await within(this.#options.clock, servingMsMax, served)
-    // The check decides only about a store that is new to the cluster. A start waits for takeovers, and those wait for the metadata's log.
+    // The store check matters only for a store that is new to the cluster. Otherwise do not wait for it: the start
+    // waits for takeovers, and those wait for the metadata log.
     const { metadata } = this.#options.node()
     const isNeeded = metadata.storeUrl === this.#options.storeUrl && livesInStore(metadata)
     if (tried !== undefined && !isNeeded) await tried
@@ -237,20 +246,23 @@ export class Archive {
     for (const task of this.#tasks) this.#look(task)
   }
 
-  /** For whoever runs the node. */
+  /** The sweep's status and controls for the operator. */
   get sweeping(): Sweeping {
     const { sweeper } = this
     const { isLeader } = this.#options.node()
     return { isLeader, figures: sweeper.figures, goOn: () => sweeper.goOn() }
   }
 
-  /** Before a clean stop, while the node still leads. A store that is away holds it up for no longer than this. */
+  /**
+   * Uploads a last metadata snapshot before a graceful shutdown, while the node still leads. An unreachable store
+   * delays the shutdown by at most `lastCopyMsMax`.
+   */
   async #copyLast(): Promise<void> {
     const copying = this.#life
       .within(() => this.copies.copyLast())
       .then(
         () => 'done',
-        // Told before, where it lasts; the next start copies it.
+        // A lasting failure has been reported already. The next start uploads the changes.
         () => 'failed',
       )
     await within(this.#options.clock, lastCopyMsMax, copying)
@@ -288,7 +300,7 @@ export class Archive {
     else this.#options.report({ event: 'archive problem', what: `${task.name}: ${String(error)}` })
   }
 
-  /** The metadata gave this life its incarnation when it registered. */
+  /** Names are unique because the metadata assigned this process a new incarnation when it registered. */
   #nextName(first: number): ObjectName {
     const { nodeId, incarnation } = this.#options.node().peer
     return { nodeId, incarnation, number: first + this.#named++ }

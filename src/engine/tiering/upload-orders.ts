@@ -1,8 +1,10 @@
 /**
- * In a cluster the controller, Raft's leader, orders uploads. In each look it asks the nodes what they were ordered, shares out what is due
- * (`upload-shares.ts`), and tells each all that is its own now. So it remembers no order, and a new one goes on where the last has ended.
+ * In a cluster, the controller (the Raft leader) assigns uploads to nodes. In each round it asks the nodes for their
+ * current assignments, distributes the segments that are due (`upload-shares.ts`), and sends each node its complete new
+ * list. The controller keeps no assignments itself, so a new controller continues where the old one stopped.
  *
- * Nothing depends on orders for safety: where two nodes upload the same, the metadata take one object, and the sweep deletes the other.
+ * Safety does not depend on assignments. If two nodes upload the same segment, the metadata accepts one object and the
+ * sweep deletes the other.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import { array, bool, int16, int64, message } from '../../wire/messages/schema.ts'
@@ -17,7 +19,9 @@ export const orderApi = peerApi(
   message({
     name: 'OrderUploadsRequest',
     ...peerTable('orderUploads'),
-    /** `isQuestion`: nothing changes. Else `segments` take the place of all earlier orders. */
+    /**
+     * With `isQuestion`, the node only reports its assignments. Otherwise `segments` replaces all earlier assignments.
+     */
     body: { isQuestion: bool, segments: array(int64) },
   }),
   message({
@@ -28,14 +32,17 @@ export const orderApi = peerApi(
 )
 
 const answerMsMax = 2_000
-/** A node that keeps its lease and does not answer, as one of an earlier release, holds up the others for no longer. */
+/**
+ * How long a node that keeps its lease but does not respond, such as one running an older release, may hold up the
+ * uploads of other nodes.
+ */
 const unknownMsMax = 60_000
 
 export class UploadOrders implements ArchiveTask {
   readonly name = 'scheduling uploads'
   readonly #parts: ArchiveParts
   readonly #own: UploadService
-  /** Nodes that live and do not answer, since when. */
+  /** Live nodes that do not respond, each with the time of its first missed response. */
   #silent = new Map<NodeId, number>()
 
   constructor(parts: ArchiveParts, own: UploadService) {
@@ -59,7 +66,8 @@ export class UploadOrders implements ArchiveTask {
     this.#silent = silent
     if (reports.size === 0 || !node().isLeader) return
     const unknown = [...silent].filter(([, sinceMs]) => clock.monotonicMs() - sinceMs < unknownMsMax).map(([id]) => id)
-    // As it is after their answers: what one has finished meanwhile is no other's.
+    // Recompute what is due after the responses, so that a segment that a node has finished meanwhile is not assigned
+    // to another.
     const shares = shareUploads(due(), reports, new Set(unknown))
     await Promise.all(
       Array.from(shares, ([id, segments]) =>

@@ -1,4 +1,7 @@
-/** Which sealed segments are to be uploaded, and which of them by this node now: of each partition the oldest that the store does not have whole. */
+/**
+ * Selects the sealed segments that need an upload, and those that this node should upload now: in each partition, the
+ * oldest that are not fully uploaded.
+ */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import { isArchived, isGivenUp, isStored, type Partition, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { diskless } from '../../cluster/commands.ts'
@@ -12,12 +15,15 @@ export interface Upload {
   readonly segment: SegmentId
 }
 
-/** Offsets of groups go there whenever there is a store, so that they come back with it. */
+/**
+ * Whether the topic's segments are uploaded. Internal topics always are, so that a restore brings back the offsets of
+ * groups.
+ */
 export function isUploaded({ internal, settings }: Pick<Topic, 'internal' | 'settings'>): boolean {
   return internal || settings.flush === 'store' || (settings.isTiered && !settings.isCopyingOff)
 }
 
-/** Of one partition, so that a large one is no slower than many. */
+/** Concurrent uploads per partition, so that one large partition uploads as fast as many small ones. */
 const segmentsAtOnce = 3
 
 function* uploadedPartitions(metadata: Metadata, topics: readonly Topic[]) {
@@ -27,7 +33,7 @@ function* uploadedPartitions(metadata: Metadata, topics: readonly Topic[]) {
   }
 }
 
-/** Records never change, and most segments of a long chain were uploaded long ago. */
+/** Cached by metadata record: records are immutable, and most segments of a long chain were uploaded long ago. */
 const awaiting = new WeakMap<Partition, readonly Segment[]>()
 
 function awaitingUpload(partition: Partition): readonly Segment[] {
@@ -39,13 +45,19 @@ function awaitingUpload(partition: Partition): readonly Segment[] {
   return segments
 }
 
-/** Compacted segments go there from feature level 11 on: older programs do not expect them in the store. */
+/**
+ * Compacted segments are uploaded only from feature level 11 on, because older versions do not expect them in the
+ * store.
+ */
 function uploadable({ featureLevel }: Metadata, partition: Partition): readonly Segment[] {
   const segments = awaitingUpload(partition)
   return featureLevel >= diskless ? segments : segments.filter(({ sealReason }) => sealReason !== 'compaction')
 }
 
-/** `isReady`: it is this node's to upload, and can be now. */
+/**
+ * The uploads that this node should start. `isReady` returns whether a segment is assigned to this node and can be
+ * uploaded now.
+ */
 export function dueUploads(
   metadata: Metadata,
   topics: readonly Topic[],
@@ -66,7 +78,7 @@ export function dueUploads(
   return due
 }
 
-/** Of the whole cluster, the oldest first. */
+/** All segments in the cluster that need an upload, oldest first. */
 export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSegment[] {
   const due: DueSegment[] = []
   for (const { partition } of uploadedPartitions(metadata, topics)) {
@@ -78,16 +90,17 @@ export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSe
   return due.sort((a, b) => a.id - b.id)
 }
 
-/** Sealed, not yet whole in the store, and above the log start. */
+/** Whether the segment is sealed, not yet fully uploaded, and ends above the log start offset. */
 export function mayUpload({ logStartOffset }: Pick<Partition, 'logStartOffset'>, segment: Segment): boolean {
   const { state, base, end } = segment
   if (isGivenUp(segment)) return false
-  // Its writer uploads it. Even below the log start it holds up the journal, for the producer state at its end.
+  // The writer uploads a segment of a diskless topic even below the log start offset. Until then the segment pins the
+  // journal, which has the producer state at its end.
   if (isStored(segment)) return state === 'sealed' && !isArchived(segment)
   return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isArchived(segment)
 }
 
-/** Nodes that live and have a complete copy: the partition's leader first, then by their ids. */
+/** Live nodes that have a complete replica of the segment: the partition leader first, then by node id. */
 export function holdersOf({ nodes }: Pick<Metadata, 'nodes'>, { chain }: Partition, segment: Segment): NodeId[] {
   const isThere = (nodeId: NodeId) => {
     const copy = segment.replicas.find(replica => replica.nodeId === nodeId)

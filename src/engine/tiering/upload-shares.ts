@@ -1,24 +1,26 @@
 /**
- * Who uploads what in a cluster, by arithmetic alone: a segment stays with the node that has its order; one that has none goes to the complete copy
- * on the node with least to upload. So neither another leader of the partition nor another controller is a reason for a second upload.
+ * Assigns uploads to nodes, as a pure function. A segment stays with the node to which it is already assigned. An
+ * unassigned segment goes to the node that has a complete replica and the fewest bytes to upload. A change of partition
+ * leader or controller therefore causes no second upload.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { UploadReport } from '../api/services.ts'
 
 export interface DueSegment {
   readonly id: SegmentId
-  /** What the store lacks of it. */
+  /** Bytes of the segment that are not uploaded yet. */
   readonly bytes: number
-  /** Nodes that live and have all of it; of those with as much to do the first is taken. */
+  /** Live nodes with a complete replica. Among equally loaded nodes, the first is chosen. */
   readonly holders: readonly NodeId[]
 }
 
-/** For one node. What is more waits for a later look. */
+/** The most segments assigned to one node. Further segments wait for a later round. */
 export const ordersMax = 4096
 
 /**
- * All orders of each node that has reported. `due`: the most urgent first. `unknown`: nodes that may have orders and have not said which;
- * what they could be uploading is given to nobody else.
+ * Returns the complete assignments of each node that has reported. `due` is sorted most urgent first. `unknown` lists
+ * nodes that may have assignments but have not reported them; a segment that such a node could be uploading is not
+ * assigned to another.
  */
 export function shareUploads(
   due: readonly DueSegment[],

@@ -1,11 +1,13 @@
 /**
- * Brings sealed segments into the store, three at a time where the memory allows, so that one is read while two are sent. For each object, and whoever is killed in
- * between goes on from what the metadata says:
+ * Uploads sealed segments to the object store, three at a time if memory allows, so that one is read from disk while
+ * two are sent. Each object goes through these steps, and after a crash the upload resumes from what the metadata
+ * records:
  *
- *     batches from the archived end on → put → its end is read back → setArchived
+ *     read batches from the uploaded end → put → read the object's tail back → setArchived
  *
- * A name is used once, so what nobody came to note in the metadata is only in the way, until the sweep. A node by itself uploads all; in a
- * cluster each what it is ordered (`upload-orders.ts`).
+ * An object name is used only once, so an object that was never recorded in the metadata only takes up space until the
+ * sweep deletes it. A standalone broker uploads all segments. In a cluster, each node uploads those assigned to it
+ * (`upload-orders.ts`).
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -23,28 +25,40 @@ import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
 
 const uploadsMax = 3
-/** The stored segments of thin partitions end by the thousand, and take the time of a request each. */
+/**
+ * Low-traffic diskless partitions seal small segments by the thousand, and each upload takes one request's latency, so
+ * more of them run at once.
+ */
 const smallUploadsMax = 32
 const smallBytesMax = 1 << 20
-/** After a disk that did not give what it has, or a refusal; and after a store that did not keep what it got. */
+/**
+ * Retry delays: the first after a failed disk read or a refusal, the second after the store returned other bytes than
+ * were uploaded.
+ */
 const failedAgainMs = 60_000
 const storeAgainMs = 3_600_000
-/** Where a disk lacks something, nodes that may have it are waited for so long. Then the store gets what there is: it may be needed, too. */
+/**
+ * How long to wait for unresponsive nodes that may have records missing on this disk. After that the available records
+ * are uploaded, because they may be needed too.
+ */
 const silentMsMax = 3_600_000
-/** So long after the last upload was begun its memory is let go. */
+/** The buffer pool is freed this long after the last upload started. */
 const memoryMsMax = 60_000
-/** Before the record is looked at again that others have changed. */
+/** Pause before retrying `setArchived` after another command has changed the partition's record. */
 const staleMs = 50
 
 export interface UploadHooks {
-  /** Something may be put into the store at all. */
+  /** Whether uploads to the store are allowed at all. */
   readonly isOpen: () => boolean
-  /** The object was read back: nobody needs to ask for its directory. */
+  /** Called after an object was read back, with its directory, so that readers need not fetch the directory. */
   readonly onStored?: (key: string, part: ObjectPart) => void
-  /** For the uploader of this node's stored segments, which needs no orders. */
+  /**
+   * Set only for the uploader of this node's diskless segments, which uploads from cache copies and needs no
+   * assignments.
+   */
   readonly cached?: {
     readonly due: () => Upload[]
-    /** The journal has the segment, so it is not tried again from the cache copy. */
+    /** Called when an upload fails. The journal has the segment, so the upload is not retried from the cache copy. */
     readonly onFailed: (segment: SegmentId, why: string) => void
   }
 }
@@ -55,11 +69,14 @@ export class Uploader implements ArchiveTask {
   readonly #hooks: UploadHooks
   readonly #puts: ObjectPuts
   #ordered: ReadonlySet<SegmentId> = new Set()
-  /** Segments that failed, until when. */
+  /** Segments whose upload failed, each with the time of its next attempt. */
   readonly #postponed = new Map<SegmentId, number>()
-  /** Segments that wait for other nodes, since when. */
+  /** Segments that wait for unresponsive nodes, each with the time at which the wait began. */
   readonly #unanswered = new Map<SegmentId, number>()
-  /** Memory of the objects, which the next ones take: to be given new pages costs a virtual machine more than the rest of an upload. */
+  /**
+   * Buffers are reused between objects, because on a virtual machine, faulting in new pages costs more than the rest of
+   * an upload.
+   */
   #pool: BufferPool | null = null
   #uploadedMs = Number.NEGATIVE_INFINITY
 
@@ -69,7 +86,7 @@ export class Uploader implements ArchiveTask {
     this.#puts = new ObjectPuts(parts, 'upload')
   }
 
-  /** In the place of all earlier orders. An upload that is under way goes on to the end of its object. */
+  /** Replaces all earlier assignments. An upload in progress still finishes its current object. */
   order(segments: readonly SegmentId[]): void {
     this.#ordered = new Set(segments)
   }
@@ -78,7 +95,7 @@ export class Uploader implements ArchiveTask {
     return { ordered: this.#ordered, postponed: new Set([...this.#postponed.keys()].slice(0, ordersMax)) }
   }
 
-  /** Ends when nothing is due any more. */
+  /** Runs uploads until none is due. */
   async look(): Promise<void> {
     const { settings, logs, clock } = this.#parts
     const pool = this.#pool ?? new BufferPool(uploadsMax * settings.objectBytes, logs.settings.wipesMemory)
@@ -88,7 +105,7 @@ export class Uploader implements ArchiveTask {
     const usualBytes = uploadsMax * settings.objectBytes + smallUploadsMax * smallBytesMax
     let roomBytes = withinBudget('objects', usualBytes)
     const hasRoom = () => large.size < uploadsMax && underWay.size < smallUploadsMax
-    /** One always goes, whatever its size. */
+    /** One upload is always allowed, whatever its size. */
     const fits = (bytes: number) => underWay.size === 0 || bytes <= roomBytes
     const next = () => {
       if (due.length === 0) due = this.#due().filter(({ segment }) => !underWay.has(segment))
@@ -121,7 +138,7 @@ export class Uploader implements ArchiveTask {
         await Promise.race(underWay.values())
       }
     } finally {
-      // All have ended before the disk is closed.
+      // All uploads must have ended before the disk is closed.
       await Promise.allSettled(underWay.values())
       if (clock.monotonicMs() - this.#uploadedMs >= memoryMsMax) this.#pool = null
     }
@@ -154,7 +171,7 @@ export class Uploader implements ArchiveTask {
     } catch (error) {
       if (error instanceof Unwanted) return
       if (isClosed(error) || !(error instanceof Error) || error instanceof InvariantViolation) throw error
-      // Whatever it is, other segments do not wait for it.
+      // Whatever the error, it must not hold up other segments.
       this.#postpone(upload, failedAgainMs, `was not uploaded: ${error.message}`)
     }
   }
@@ -169,7 +186,7 @@ export class Uploader implements ArchiveTask {
     this.#parts.report({ event: 'archive problem', what })
   }
 
-  /** The next object of a segment; the one after it when others have had their turn. */
+  /** Uploads the next object of a segment. The object after it is scheduled again, behind the other due segments. */
   async #upload(upload: Upload, pool: BufferPool): Promise<void> {
     const { copies, nextName } = this.#parts
     const { partition, topic } = upload
@@ -209,18 +226,18 @@ export class Uploader implements ArchiveTask {
     return now - sinceMs < silentMsMax
   }
 
-  /** The segment as its record is now; throws where it is not to be uploaded any more. */
+  /** Returns the segment's current metadata record. Throws `Unwanted` if it should no longer be uploaded. */
   #wanted({ partition: id, segment: segmentId }: Upload): Segment {
     const partition = this.#parts.node().metadata.partition(id)
     const segment = partition?.chain.find(one => one.id === segmentId)
     if (partition === null || segment === undefined || !mayUpload(partition, segment) || !this.#hooks.isOpen())
       throw new Unwanted()
-    // Its journal is closed.
+    // The journal that held this diskless segment is closed.
     if (isStored(segment) && segment.replicas.length === 0) throw new Unwanted()
     return segment
   }
 
-  /** From here on the metadata knows of the object, and readers may be sent there. */
+  /** Records the object in the metadata. From then on, reads may be served from it. */
   async #note(upload: Upload, range: ArchivedRange): Promise<void> {
     const { node, life } = this.#parts
     const { topicId, index } = upload.partition
@@ -246,5 +263,5 @@ export class Uploader implements ArchiveTask {
   }
 }
 
-/** Retention was faster, or the store is another cluster's by now: no error. */
+/** Not a failure: retention removed the segment first, or another cluster instance now owns the store. */
 class Unwanted extends Error {}

@@ -1,9 +1,11 @@
 /**
- * What compaction leaves of one batch. Of each key the newest record stays, tombstones and markers until their time is over; offsets,
- * timestamps and the codec stay as they are. A batch that does not decode is left alone.
+ * Decides what compaction keeps of one batch. It keeps the newest record of each key, and tombstones and transaction
+ * markers until they expire. Offsets, timestamps and the codec do not change. A batch that does not decode is kept as
+ * it is.
  *
- * Tombstones go at the batch's **delete horizon** (KIP-534): the first round that meets them writes down when that will be, in the base
- * timestamp, and a later round goes by it. So whoever reads the log from its start within `delete.retention.ms` sees every deletion.
+ * Tombstones are removed at the batch's **delete horizon** (KIP-534). The first round that sees them stores that time
+ * in the base timestamp, and a later round acts on it. A consumer that reads the log from its start within
+ * `delete.retention.ms` therefore sees every deletion.
  */
 import type { Offset } from '../../base/ids.ts'
 import { type Codec, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
@@ -22,41 +24,44 @@ import { keysAtOnce, type OffsetMap } from './offset-map.ts'
 import { RecordWalk } from './record-walk.ts'
 import { isControl, type Transactions } from './transactions.ts'
 
-/** What a round goes by. */
+/** The inputs of a round's second pass. */
 export interface CleanRules {
   readonly map: OffsetMap
-  /** What the map comes to, where every batch of the first pass was as it should be. */
+  /**
+   * The key map as a bitmap of surviving offsets. Null if the first pass met a malformed batch, or if the bitmap would
+   * be too large.
+   */
   readonly newest: NewestOffsets | null
-  /** From here on the map knows nothing: all records stay. */
+  /** The key map does not cover this offset and later ones, so all those records are kept. */
   readonly mappedEnd: Offset
   readonly nowMs: number
   readonly deleteRetentionMs: number
   readonly keepsExpired: boolean
 }
 
-/** Where the work is done there is nobody to wait for it. */
+/** Synchronous codecs: the work runs in its own thread, where blocking delays nothing else. */
 export interface Codecs {
   readonly decompress: (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer
   readonly compress: (codec: Codec, level: number | null, bytes: Buffer) => Buffer
 }
 
-/** Records without compression: `bytes[from, to)`. */
+/** Uncompressed records, in `bytes[from, to)`. */
 export interface Records {
   readonly bytes: Buffer
   readonly from: number
   readonly to: number
 }
 
-/** What stays of a batch that loses records or learns its delete horizon. */
+/** The surviving records of a batch that loses records or gets its delete horizon. */
 export interface Kept {
   readonly records: readonly Uint8Array[]
   readonly count: number
   readonly maxTimestamp: number
-  /** Null where the batch has none. */
+  /** The delete horizon, or null if the batch has none. */
   readonly horizonMs: number | null
 }
 
-/** The records of the batch that lies at `at`; null where they cannot be had. */
+/** Returns the decompressed records of the batch at position `at`, or null if they cannot be decompressed. */
 export function unfold(header: BatchHeader, bytes: Buffer, at: number, codecs: Codecs): Records | null {
   const codec = codecOfBatch(header)
   const from = at + batchHeaderBytes
@@ -73,19 +78,22 @@ export function unfold(header: BatchHeader, bytes: Buffer, at: number, codecs: C
 }
 
 const walk = new RecordWalk(Buffer.alloc(0))
-/** Notes keys ahead of `walk`. */
+/** Runs ahead of `walk` to prefetch keys from the map. */
 const scout = new RecordWalk(Buffer.alloc(0))
-/** Of the keys that `mapKeys` has noted. */
+/** The offsets of the keys that `mapKeys` has queued for lookup. */
 const offsets = new Float64Array(keysAtOnce)
 
 export interface MappedBatch {
-  /** The first record for which there was no room; null: all are noted. */
+  /** The offset of the first record that did not fit in the map, or null if all did. */
   readonly fullAt: Offset | null
-  /** Its records do not decode to the end, or their offsets are not the batch's in rising order. */
+  /**
+   * True if the batch is malformed: its records do not all decode, or their offsets do not ascend within the batch's
+   * range.
+   */
   readonly isOdd: boolean
 }
 
-/** Notes the keys of a batch from `from` on. */
+/** Adds the keys of a batch's records at offset `from` or later to the map. */
 export function mapKeys(map: OffsetMap, header: BatchHeader, records: Records, from: Offset): MappedBatch {
   const { bytes } = records
   const { baseOffset, recordCount } = header
@@ -108,7 +116,7 @@ export function mapKeys(map: OffsetMap, header: BatchHeader, records: Records, f
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
-      // What came before counts.
+      // The keys before the malformed record are still added.
       i = recordCount
       isOdd = true
     }
@@ -120,7 +128,7 @@ export function mapKeys(map: OffsetMap, header: BatchHeader, records: Records, f
   return { fullAt: null, isOdd }
 }
 
-/** Has the next keys fetched, up to `keysAtOnce` records of them. */
+/** Prefetches the map slots for the keys of the next records, at most `keysAtOnce` of them. */
 function noteNext(map: OffsetMap, bytes: Buffer, recordsMax: number): void {
   map.restart()
   for (let left = Math.min(recordsMax, keysAtOnce); left > 0; left--) {
@@ -133,11 +141,13 @@ function noteNext(map: OffsetMap, bytes: Buffer, recordsMax: number): void {
 const newestFor = (header: BatchHeader, { newest }: CleanRules): NewestOffsets | null =>
   newest?.covers(header.baseOffset, endOf(header)) === true ? newest : null
 
-/** Whether newer records have replaced all of a batch, as far as that is known without a look into it. */
+/** Whether newer records supersede every record of a batch, as far as is known without decoding it. */
 export const isReplaced = (header: BatchHeader, rules: CleanRules): boolean =>
   newestFor(header, rules)?.lastIn(header.baseOffset, endOf(header)) === -1
 
-/** Null: nothing is left. */
+/**
+ * Selects the records of a batch that survive. Returns `all` if the batch is unchanged, and null if nothing survives.
+ */
 export function sift(
   header: BatchHeader,
   records: Records,
@@ -155,7 +165,7 @@ export function sift(
 const horizonOf = ({ attributes, baseTimestamp }: BatchHeader): number | null =>
   attributes & deleteHorizonBit ? baseTimestamp : null
 
-/** Of the one record in a control batch; null where there is none. */
+/** Returns the key of a control batch's only record, or null if there is none. */
 export function markerKey({ bytes, from, to }: Records): Buffer | null {
   walk.restart(bytes, from, to)
   try {
@@ -186,7 +196,7 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
   const lastWanted = newest?.lastIn(baseOffset, endOf(header)) ?? Number.POSITIVE_INFINITY
   const horizonMs = horizonOf(header)
   const mayDelete = horizonMs !== null && horizonMs <= nowMs && !rules.keepsExpired
-  /** Where the kept records begin and end; neighbours are one. */
+  /** Start and end positions of the kept records, in pairs. Adjacent records are merged into one range. */
   const stretches: number[] = []
   let stretchEnd = -1
   let count = 0
@@ -214,7 +224,8 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
     stretchEnd = walk.end
     count++
     hasTombstones ||= !walk.hasValue
-    // What a tombstone deletes may still be there when nobody has looked yet.
+    // Beyond the mapped range, records that a tombstone deletes may still exist, so the batch gets no delete horizon
+    // yet.
     hasUnmapped ||= isBehind
     const timestamp = baseTimestamp + walk.timestampDelta
     if (timestamp > maxTimestamp) maxTimestamp = timestamp
@@ -223,7 +234,8 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
   if (hasTombstones && !hasUnmapped && horizonMs === null)
     return rebased(header, bytes, stretches, nowMs + deleteRetentionMs)
   if (count === recordCount) return 'all'
-  // As they lie there: they state their times and offsets relative to a base that stays.
+  // Copy the records unchanged: their timestamps and offsets are relative to the batch's base values, which do not
+  // change.
   const records: Buffer[] = []
   for (let i = 0; i < stretches.length; i += 2) records.push(bytes.subarray(stretches[i], stretches[i + 1]))
   return { records, count, maxTimestamp, horizonMs }

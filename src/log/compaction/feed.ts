@@ -1,4 +1,7 @@
-/** Brings a sealed copy's file to the thread that works on it, piece by piece; one is read while the one before is worked on. */
+/**
+ * Feeds a sealed replica's file to a worker thread piece by piece. The next piece is read while the thread processes
+ * the current one.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { FilePiece, SealedFile } from '../../io/compaction.ts'
@@ -9,22 +12,28 @@ import type { PartitionLog } from '../partition-log.ts'
 import type { SegmentCopy } from '../segment-copy.ts'
 
 const readBytes = 2 << 20
-/** While somebody produces: the drive has a piece for a quarter of a millisecond, and the thread a processor for one. */
+/**
+ * The piece size while clients are producing. Such a piece occupies the drive for a quarter of a millisecond, and a CPU
+ * for one millisecond.
+ */
 const readBytesBesideWriters = 512 << 10
-/** Less stays in the page cache until the second pass, and puts little out of it. */
+/**
+ * From this total size on, reads bypass the page cache. Less data stays cached until the second pass, and evicts little
+ * else.
+ */
 const scannedBytesMin = 32 << 20
 
 export interface Feeding {
   readonly log: PartitionLog
-  /** Throws where the work is not wanted any more. */
+  /** Throws if the work has been cancelled. */
   readonly check: () => void
   readonly memory: FeedMemory
 }
 
-/** Two pieces, in memory that other threads see. */
+/** Buffers for two pieces, in memory shared with worker threads. */
 export interface FeedMemory {
   readonly pieces: readonly [Buffer, Buffer]
-  /** Files go past the page cache. */
+  /** True if reads bypass the page cache. */
   readonly isForScans: boolean
 }
 
@@ -43,7 +52,7 @@ export function feedMemory(
   return { pieces: [piece(), piece()], isForScans: false }
 }
 
-/** The same for a segment that comes from elsewhere, in stretches of any length. */
+/** Like `feed`, for a segment that is not read from the local disk and arrives in chunks of any length. */
 export async function feedFrom(
   stretches: AsyncIterable<Buffer>,
   file: SealedFile,
@@ -63,7 +72,7 @@ export async function feedFrom(
   if (position !== file.bytes) throw new TidelogError('CORRUPT', `${file.path} is too short`)
 }
 
-/** Until the file is at its end, or `take` resolves to false. */
+/** Passes pieces to `take` until the file ends or `take` resolves to false. */
 export async function feed(
   copy: SegmentCopy,
   { log, check, memory }: Feeding,
@@ -94,7 +103,7 @@ export async function feed(
         const piece = (await reading) as Buffer
         const next = position + piece.length
         reading = next < bytes ? read(next, turn) : Promise.resolve(null)
-        // Whoever waits for it hears of it.
+        // Avoids an unhandled rejection. The error surfaces where `reading` is awaited.
         reading.catch(() => {})
         if (!(await take({ file, position, bytes: piece }))) return
         position = next

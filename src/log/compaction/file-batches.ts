@@ -1,6 +1,6 @@
 /**
- * The batches of sealed segment files, out of pieces as they are read: each whole, checked, and where it must be. Files follow each other
- * in one `FileBatches`, whose memory serves all of them.
+ * Splits the pieces of sealed segment files into whole batches, and verifies each batch's checksum, offset and leader
+ * epoch. One `FileBatches` handles several files in sequence and reuses its buffer for all of them.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -19,13 +19,13 @@ export class FileBatches {
   /** Where the batch that `next` found begins in `bytes`, and where it ends. */
   #at = 0
   #next = 0
-  /** So much of `#bytes` is filled. */
+  /** How many bytes of `#bytes` are filled. */
   #filled = 0
   #file: SealedFile | null = null
   #position = 0
   #expected = 0
 
-  /** The memory in which a batch lies until more is added. */
+  /** The buffer that holds the current batch. It is valid until the next `add`. */
   get bytes(): Buffer {
     return this.#bytes
   }
@@ -50,13 +50,16 @@ export class FileBatches {
       larger.set(this.#bytes.subarray(this.#next, this.#next + rest))
       this.#bytes = larger
     } else this.#bytes.copyWithin(0, this.#next, this.#next + rest)
-    // Memory that threads share is copied word by word by `set`, which takes ten times as long.
+    // Use `copy`, because `set` copies shared memory word by word, which takes ten times as long.
     Buffer.from(bytes.buffer).copy(this.#bytes, rest, bytes.byteOffset, bytes.byteOffset + bytes.length)
     this.#filled = rest + bytes.length
     this.#next = 0
   }
 
-  /** Null where the rest is of a batch that goes on in the next piece. */
+  /**
+   * Returns the header of the next batch. Returns null if the file has ended or the next batch continues in the next
+   * piece.
+   */
   next(): BatchHeader | null {
     const file = this.#file
     if (file === null) return null

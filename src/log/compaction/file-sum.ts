@@ -1,15 +1,18 @@
-/** Reads all of a sealed copy's file in the thread for that, which checks every batch. Rejects with `CORRUPT` where something is missing. */
+/**
+ * Reads a sealed replica's whole file and has a worker thread verify every batch. Rejects with `CORRUPT` if a batch is
+ * missing or invalid.
+ */
 import type { Compute } from '../../io/compute.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SegmentCopy } from '../segment-copy.ts'
 import { feed, feedMemory } from './feed.ts'
 
-/** Its length, and the checksum that seals and chains have. */
+/** Returns the file's length, and its checksum as seal files and the segment chain record it. */
 export async function sumOfFile(
   copy: SegmentCopy,
   log: PartitionLog,
   compute: Pick<Compute, 'fileSum' | 'sharedPages'>,
-  /** Before each piece: throws where nobody wants the sum any more. */
+  /** Called before each piece. Throws if the work has been cancelled. */
   check = () => {},
 ): Promise<{ readonly bytes: number; readonly checksum: number }> {
   const work = compute.fileSum()

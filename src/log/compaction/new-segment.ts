@@ -1,6 +1,6 @@
 /**
- * The file that compaction writes, in pieces that are synced one by one, and its seal file. Until the log has its last name nobody takes
- * it for a segment: a start removes what is left of it.
+ * Writes the segment file that compaction produces, in pieces that are synced one by one, and its seal file. The file
+ * counts as a segment only after it is renamed to its final name. A start removes leftover temporary files.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 import { pieceBytes, turnsOf } from '../background-pace.ts'
@@ -20,7 +20,7 @@ export class NewSegmentFile {
   readonly #folder: string
   readonly #path: string
   #bytes = 0
-  /** What was given to it is written in order, while its owner goes on; one stretch at most waits. */
+  /** The write in progress. Writes run in order while the caller continues, and at most one more chunk waits. */
   #writing: Promise<void> = Promise.resolve()
 
   constructor(store: LogStore, folder: string, segment: NewSegment) {
@@ -29,11 +29,11 @@ export class NewSegmentFile {
     this.#path = segmentPath(folder, segment)
   }
 
-  /** Resolves when what was given before is written. */
+  /** Starts writing `bytes`. Resolves once the bytes of earlier calls are written. */
   async add(bytes: Uint8Array): Promise<void> {
     await this.#writing
     this.#writing = this.#write(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength))
-    // Whoever waits for it hears of it.
+    // Avoids an unhandled rejection. The error surfaces where `#writing` is awaited.
     this.#writing.catch(() => {})
   }
 
@@ -47,7 +47,7 @@ export class NewSegmentFile {
     }
   }
 
-  /** Everything is durable under its last name when this resolves. */
+  /** Both files are durable under their final names when this resolves. */
   async finish(seal: Uint8Array): Promise<void> {
     await this.#writing
     const { disk } = this.#store.io
@@ -57,7 +57,7 @@ export class NewSegmentFile {
     await syncFolder(disk, this.#folder)
   }
 
-  /** Nothing of it is being written when this resolves. */
+  /** Waits until no write is in flight, and ignores its errors. */
   async settle(): Promise<void> {
     await this.#writing.catch(() => {})
   }

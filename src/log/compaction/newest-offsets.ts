@@ -1,13 +1,13 @@
 /**
- * Which of the offsets that the first pass went through are the newest of their keys, a bit for each. With it the second pass needs no key of
- * these again, and does not look into a batch of which nothing stays.
+ * A bitmap over the offsets of the first pass, with a bit set for the newest record of each key. With it, the second
+ * pass needs no key lookups for these offsets, and does not decode batches of which nothing survives.
  */
 export class NewestOffsets {
   readonly #from: number
   readonly #to: number
   readonly #bits: Int32Array
 
-  /** Of `[from, to)`, which are fewer than 2^32. */
+  /** Covers `[from, to)`, which must be fewer than 2^32 offsets. */
   constructor(from: number, to: number) {
     this.#from = from
     this.#to = to
@@ -18,13 +18,13 @@ export class NewestOffsets {
     return Math.ceil(offsets / 32) * 4
   }
 
-  /** `distance`: behind the first offset. */
+  /** Sets the bit of the offset `from + distance`. */
   add(distance: number): void {
     const word = distance >>> 5
     this.#bits[word] = (this.#bits[word] as number) | (1 << (distance & 31))
   }
 
-  /** Whether it knows of all in `[from, to)`. */
+  /** Whether the bitmap covers all of `[from, to)`. */
   covers(from: number, to: number): boolean {
     return from >= this.#from && to <= this.#to
   }
@@ -34,7 +34,7 @@ export class NewestOffsets {
     return (((this.#bits[distance >>> 5] as number) >>> (distance & 31)) & 1) === 1
   }
 
-  /** The last one in `[from, to)`; -1 where there is none. */
+  /** Returns the highest offset in `[from, to)` whose bit is set, or -1 if there is none. */
   lastIn(from: number, to: number): number {
     for (let offset = to - 1; offset >= from; ) {
       const distance = offset - this.#from

@@ -1,25 +1,27 @@
 /**
- * Which offset is the newest of each key, in bounded memory: keys stand there as digests of 96 bits, 16 bytes for each key however
- * long it is. When it is full, a round of compaction ends at the record that did not fit.
+ * Maps each key to its newest offset, in bounded memory. Keys are stored as 96-bit digests, so each takes 16 bytes
+ * whatever its length. When the map is full, the compaction round ends at the record that did not fit.
  *
- * A digest is most of the state of HalfSipHash behind the key, under a secret of the round's own: nobody can make two keys that meet, and by
- * chance they do so once in 10^13 rounds of a hundred million keys.
+ * A digest is most of the HalfSipHash state after hashing the key with a secret that is random for each round. A
+ * producer therefore cannot craft colliding keys. An accidental collision occurs once in 10^13 rounds of a hundred
+ * million keys.
  *
- * A key lies anywhere in that memory, and to fetch it takes longer than all else. So keys are looked up many at a time: noted, fetched
- * side by side, and then asked for by their numbers.
+ * A key's slot can be anywhere in the table, and the cache miss dominates the cost of a lookup. So keys are looked up
+ * in bulk: `note` hashes them, `fetch` prefetches their slots together, and `put` and `get` then refer to them by
+ * index.
  */
 import { invariant } from '../../base/invariant.ts'
 import { NewestOffsets } from './newest-offsets.ts'
 
-/** Three words of digest, then how far the offset lies behind the first one, plus 1. */
+/** A slot has three words of digest, then the offset's distance from the map's first offset, plus 1. */
 const slotWords = 4
 const slotBytes = slotWords * 4
 const fullShare = 0.9
 const slotsMin = 1024
-/** Offsets further behind are not taken, as if it were full. */
+/** Offsets at a greater distance are refused, as if the map were full. */
 const distanceMax = 0xffff_fffe
 
-/** Keys that are looked up at a time. */
+/** How many keys are looked up together. */
 export const keysAtOnce = 256
 
 export class OffsetMap {
@@ -31,15 +33,18 @@ export class OffsetMap {
   readonly #secret0: number
   readonly #secret1: number
   #size = 0
-  /** Of the keys that were noted: their digests, and where their search begins. Behind them is what `fetch` leaves. */
+  /**
+   * The digests of the noted keys, and the slots at which their probes start. The extra last element takes the result
+   * of `fetch`.
+   */
   readonly #digests = new Int32Array(keysAtOnce * 3 + 1)
   readonly #starts = new Uint32Array(keysAtOnce)
   #noted = 0
-  /** The memory of the last key, to be read by words. */
+  /** The buffer of the last key, with a view for reading it by words. */
   #viewed: Uint8Array | null = null
   #view: DataView = new DataView(new ArrayBuffer(0))
 
-  /** For `keys` keys, if that many fit into `bytesMax`, with offsets of `from` and later. */
+  /** Sizes the map for `keys` keys, or as many as fit in `bytesMax`. All offsets must be `from` or later. */
   constructor(keys: number, bytesMax: number, secret: Uint8Array, from: number) {
     this.#from = from
     const wanted = Math.max(slotsMin, Math.ceil(keys / fullShare) + 1)
@@ -56,33 +61,36 @@ export class OffsetMap {
     return this.#size
   }
 
-  /** The next keys are noted from number 0 on. */
+  /** Starts a new set of lookups: the next noted key gets index 0. */
   restart(): void {
     this.#noted = 0
   }
 
-  /** Notes the key `bytes[from, to)`, up to `keysAtOnce` of them. */
+  /**
+   * Hashes the key `bytes[from, to)` and gives it the next index. At most `keysAtOnce` keys may be noted between
+   * restarts.
+   */
   note(bytes: Uint8Array, from: number, to: number): void {
     this.#digestOf(bytes, from, to)
     const at = this.#noted++
-    // As a share of all slots, which takes no division.
+    // Scale the digest to the slot count, which avoids a division.
     this.#starts[at] = ((this.#digests[at * 3] as number) >>> 0) * this.#slotsPerDigest
   }
 
-  /** Once the keys are noted, before they are asked for. */
+  /** Prefetches the slots of the noted keys into the CPU cache. Call it after `note` and before `put` or `get`. */
   fetch(): void {
     const words = this.#words
     let fetched = 0
     for (let i = 0; i < this.#noted; i++) {
       const at = (this.#starts[i] as number) * slotWords
-      // A search often goes on into the next line of the processor's cache.
+      // A probe often continues into the next cache line, so touch that too.
       fetched ^= (words[at] as number) ^ (words[Math.min(at + 3 * slotWords, words.length - 1)] as number)
     }
-    // Reads of which nothing comes would be left out.
+    // Store the result, or the compiler would optimize the reads away.
     this.#digests[keysAtOnce * 3] = fetched
   }
 
-  /** A newer offset of the key that was noted as number `i`. False when it is a new one and there is no room. */
+  /** Records a newer offset for the noted key with index `i`. Returns false if the key is new and the map is full. */
   put(i: number, offset: number): boolean {
     const distance = offset - this.#from
     if (distance > distanceMax) return false
@@ -99,13 +107,16 @@ export class OffsetMap {
     return true
   }
 
-  /** -1 for a key that is not there. */
+  /** Returns the newest offset of the noted key with index `i`, or -1 if the key is not in the map. */
   get(i: number): number {
     const distance = (this.#words[this.#slotOf(i) + 3] as number) >>> 0
     return distance === 0 ? -1 : this.#from + distance - 1
   }
 
-  /** Of all that were put, which lie before `to`. Null where that would take more than `bytesMax`. */
+  /**
+   * Returns a bitmap of all offsets in the map, which must be below `to`. Returns null if the bitmap would exceed
+   * `bytesMax`.
+   */
   newestOffsets(to: number, bytesMax: number): NewestOffsets | null {
     const count = to - this.#from
     if (count > distanceMax || NewestOffsets.bytesFor(count) > bytesMax) return null
@@ -116,7 +127,7 @@ export class OffsetMap {
     return newest
   }
 
-  /** Where the key's slot begins, or the free one where it would be. */
+  /** Returns the word index of the key's slot, or of the free slot in which the key would go. */
   #slotOf(i: number): number {
     invariant(
       i < this.#noted && this.#size < this.#slots,
@@ -150,7 +161,8 @@ export class OffsetMap {
     const whole = to - (length & 3)
     let last = length << 24
     for (let at = whole; at < to; at++) last |= (bytes[at] as number) << ((at - whole) * 8)
-    // Two rounds for each word, the last of them what is left with the length; then twice two more. Both are written out, as a loop of two is slower.
+    // Two rounds for each word, where the last word holds the remaining bytes and the length. Four finalization rounds
+    // follow. The two rounds are unrolled because a loop is slower.
     for (let at = from; at <= whole + 8; at += 4) {
       let word = 0
       if (at < whole) word = view.getInt32(at, true)

@@ -1,16 +1,16 @@
 /**
- * Bytes of new segments on their way from the thread that makes them to the one that writes them. All its memory is used again: new memory for each
- * stretch had the collectors of both threads at work beside producers.
+ * Buffers the bytes of new segments between the thread that builds them and the thread that writes them. All buffers
+ * are reused, because allocating one for each chunk makes both threads collect garbage, which delays producers.
  */
 
 export class Outflow {
-  /** What was not taken yet is in `[0, untakenBytes)`. */
+  /** The bytes that `take` has not yet returned are in `[0, untakenBytes)`. */
   bytes = Buffer.alloc(0)
   untakenBytes = 0
-  /** Other threads see these: one is being written while the other is filled. */
+  /** Two buffers shared with other threads: one is written to disk while the other is filled. */
   readonly #handed: Buffer[] = [Buffer.alloc(0), Buffer.alloc(0)]
 
-  /** Where there is a place for so many in `bytes`, which may be another by then. */
+  /** Reserves `count` bytes and returns their position in `bytes`, which this call may replace with a larger buffer. */
   reserve(count: number): number {
     const start = this.untakenBytes
     this.untakenBytes += count
@@ -22,7 +22,7 @@ export class Outflow {
     return start
   }
 
-  /** They stay as they are until the take after the next one. */
+  /** Returns the pending bytes. They stay valid until the second call of `take` after this one. */
   take(): Uint8Array {
     const older = this.#handed.shift() as Buffer
     const memory = older.length >= this.untakenBytes ? older : Buffer.from(new SharedArrayBuffer(this.bytes.length))

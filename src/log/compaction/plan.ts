@@ -1,19 +1,20 @@
 /**
- * What a round of compaction would do to a partition, by arithmetic alone. Its sealed segments are clean up to somewhere (earlier rounds
- * made them) and dirty behind that; how much of all is dirty says how much a round is worth.
+ * Plans a compaction round for a partition, as a pure function. The sealed segments are clean up to some offset
+ * (earlier rounds produced them) and dirty after it. The dirty ratio decides whether a round is worthwhile.
  *
  *     clean ............ dirty ............ too young, unstable, or the newest sealed one    open
- *     ^ everything up to here is written anew ^
+ *     ^ everything up to here is rewritten  ^
  *
- * The newest sealed segment is left alone until `max.compaction.lag.ms` demands it. Even then it is not merged with others, and keeps its
- * markers and its last batch: the next writer learns from it what producers have sent, and no log may end in offsets without a record, at
- * which some clients would stand still.
+ * The newest sealed segment is not compacted until `max.compaction.lag.ms` demands it. Even then it is not merged with
+ * others, and it keeps its markers and its last batch. The next writer takes the producer state from it. Also, a log
+ * must not end in offsets without a record, because some clients would stall there.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 
 /**
- * Where a segment is read, and where its successor is written. `stored` and `tiered` ones stay in the object store, apart from each other. A
- * `returning` one is only there, and its topic has left the store: it goes back to the disks, however clean it is.
+ * Where a segment is read from, and where its compacted replacement is written. `stored` (diskless) and `tiered`
+ * segments stay in the object store, and the two kinds are not merged. A `returning` segment exists only in the store
+ * although its topic no longer uses the store; it is rewritten to disk even if it is clean.
  */
 export type Place = 'disk' | 'stored' | 'tiered' | 'returning'
 
@@ -22,11 +23,11 @@ export interface SealedSegment {
   readonly base: Offset
   readonly end: Offset
   readonly bytes: number
-  /** -1 where no record has one. */
+  /** -1 if no record has a timestamp. */
   readonly maxTimestamp: number
   readonly leaderEpoch: LeaderEpoch
   readonly createdAtMs: number
-  /** Below this an earlier round has cleaned it; its base where none has. */
+  /** Earlier rounds have cleaned the segment below this offset. Equals `base` if none has. */
   readonly cleanedTo: Offset
   readonly place: Place
 }
@@ -35,22 +36,25 @@ export interface CompactionRules {
   readonly minDirtyRatio: number
   /** Records younger than this stay as they are. */
   readonly minLagMs: number
-  /** Segments older than this are due, however few they are. */
+  /** A dirty segment older than this makes a round due, whatever the dirty ratio. */
   readonly maxLagMs: number
 }
 
 export interface Plan {
-  /** The oldest first; all of them are gone through, from the start of the log. */
+  /** The segments that the round processes, oldest first, from the start of the log. */
   readonly segments: readonly SealedSegment[]
   readonly dirtyFrom: Offset
-  /** Of the bytes of `segments`. */
+  /** The dirty share of the bytes of `segments`. */
   readonly dirtyRatio: number
   readonly isDue: boolean
-  /** The newest sealed segment, where it is the last of `segments`. */
+  /** The newest sealed segment if it is the last of `segments`, and null otherwise. */
   readonly newest: SealedSegment | null
 }
 
-/** Null where there is nothing to clean. `sealed`: all that there are, in order; `stableEnd`: where the oldest open transaction begins. */
+/**
+ * Returns null if there is nothing to clean. `sealed` lists all sealed segments in order. `stableEnd` is the first
+ * offset of the oldest open transaction.
+ */
 export function planOf(
   sealed: readonly SealedSegment[],
   stableEnd: Offset,
@@ -77,10 +81,13 @@ export function planOf(
   return { segments, dirtyFrom: firstDirty.cleanedTo, dirtyRatio, isDue, newest }
 }
 
-/** A segment counts its offsets in 32 bits, as Kafka's do. */
+/** As in Kafka, a segment's relative offsets must fit in 32 bits. */
 const offsetsMax = 0x7fff_ffff
 
-/** Neighbours that become one segment: of one leader epoch and one place, and together no larger than a segment should be. */
+/**
+ * Groups adjacent segments that are merged into one. A group has one leader epoch and one `place`, and its total size
+ * is at most `segmentBytes`.
+ */
 export function groupsOf(segments: readonly SealedSegment[], segmentBytes: number): SealedSegment[][] {
   const groups: SealedSegment[][] = []
   let bytes = 0

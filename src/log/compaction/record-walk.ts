@@ -1,6 +1,6 @@
 /**
- * Steps through the records of a batch without making anything of them: where each lies, its key, whether it has a value. And writes
- * a record again under another base timestamp. Layout: `wire/records.ts`.
+ * Iterates over the records of a batch without allocating. For each record it exposes the position, the key and whether
+ * there is a value. It can also re-encode a record for another base timestamp. Layout: `wire/records.ts`.
  */
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { WireWriter } from '../../wire/writer.ts'
@@ -9,27 +9,27 @@ export class RecordWalk {
   #bytes: Buffer
   #at: number
   #to: number
-  /** The record is `[start, end)`, its length included. */
+  /** The current record is at `[start, end)`, including its length prefix. */
   start = 0
   end = 0
   timestampDelta = 0
   offsetDelta = 0
-  /** `[keyFrom, keyTo)`; the former is -1 where there is none. */
+  /** The key is at `[keyFrom, keyTo)`. `keyFrom` is -1 for a null key. */
   keyFrom = -1
   keyTo = -1
   hasValue = false
-  /** Where the attributes lie, and the first byte behind the offset delta. */
+  /** The positions of the attributes, and of the first byte after the offset delta. */
   #attributesAt = 0
   #restAt = 0
 
-  /** Over the records that lie in `[from, to)`. */
+  /** Iterates over the records in `bytes[from, to)`. */
   constructor(bytes: Buffer, from = 0, to = bytes.length) {
     this.#bytes = bytes
     this.#at = from
     this.#to = to
   }
 
-  /** Begins anew, over others. */
+  /** Restarts the iteration on other records. */
   restart(bytes: Buffer, from: number, to: number): void {
     this.#bytes = bytes
     this.#at = from
@@ -40,7 +40,7 @@ export class RecordWalk {
     return this.#at === this.#to
   }
 
-  /** Throws a `ProtocolError` where there is no record. */
+  /** Advances to the next record. Throws a `ProtocolError` if there is no valid one. */
   next(): void {
     this.start = this.#at
     const length = this.#varint()
@@ -60,7 +60,7 @@ export class RecordWalk {
     this.#at = this.end
   }
 
-  /** The same record, for a batch whose base timestamp is so much lower. */
+  /** Writes the current record for a batch whose base timestamp is lower by `shiftMs`. */
   writeTo(to: WireWriter, shiftMs: number): void {
     const head = this.#bytes.subarray(this.#attributesAt, this.#attributesAt + 1)
     const rest = this.#bytes.subarray(this.#restAt, this.end)
@@ -72,7 +72,7 @@ export class RecordWalk {
     to.bytes(rest)
   }
 
-  /** Zigzag, exact up to 2^53. Behind the end of the bytes comes NaN, which no comparison accepts. */
+  /** Reads a zigzag varint, exact up to 2^53. Returns NaN past the end of the buffer, which fails every comparison. */
   #varint(): number {
     const bytes = this.#bytes
     let byte = bytes[this.#at++] as number
@@ -89,7 +89,7 @@ export class RecordWalk {
   }
 }
 
-/** Of a zigzag varint. */
+/** The encoded length of a zigzag varint. */
 function varlongBytes(value: number): number {
   let count = 1
   for (let left = value < 0 ? -value * 2 - 1 : value * 2; left >= 128; left = Math.floor(left / 128)) count++

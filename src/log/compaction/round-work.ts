@@ -1,7 +1,8 @@
 /**
- * Compaction of a run of sealed segments, in two passes, as Kafka's cleaner does it. The first goes through what was written since the
- * last round and notes the newest offset of each key; the second goes through the whole log, from its start, and writes what is still
- * wanted. This is the part that takes time: it runs in a thread of its own, and waits for nothing. Reading and writing are `round.ts`'s.
+ * Compacts a range of sealed segments in two passes, like Kafka's log cleaner. The first pass scans what was written
+ * since the last round and records the newest offset of each key. The second scans the whole log from its start and
+ * outputs the surviving records. This is the CPU-heavy part: it runs in a worker thread and does no I/O. `round.ts`
+ * reads and writes the files.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../base/ids.ts'
@@ -29,7 +30,10 @@ import { type Inherited, SegmentDraft } from './segment-draft.ts'
 import { isControl, Transactions } from './transactions.ts'
 
 const nothing = Buffer.alloc(0)
-/** Of the memory for keys so much more may go into a bit for each offset: enough for 32 records of each key. */
+/**
+ * The bitmap with one bit per offset may use this fraction of the key map's memory in addition. That is enough for 32
+ * records per key.
+ */
 const newestShare = 1 / 4
 
 export class Round implements RoundWork<Inherited> {
@@ -39,7 +43,7 @@ export class Round implements RoundWork<Inherited> {
   readonly #out = new Outflow()
   readonly #map: OffsetMap
   readonly #producers: ReadonlyMap<number, LastOfProducer>
-  /** Of a batch in the first pass nobody knows by offsets alone what stays. */
+  /** True if the first pass met a malformed batch. Offsets alone then cannot show which of its records survive. */
   #hasOdd = false
   #transactions: Transactions
   #rules: CleanRules | null = null
@@ -105,7 +109,8 @@ export class Round implements RoundWork<Inherited> {
     if (kept === 'all') draft.copy(header, bytes, at)
     else if (kept !== null) draft.repack(header, bytes, at, kept, this.#codecs)
     else if (this.#isLastOfProducer(header)) draft.keepEmpty(header)
-    // What only covered a gap comes again, and so may what was emptied before.
+    // Not a change: an empty batch that only fills a gap is generated again, and a producer's last batch that is
+    // already empty is kept.
     const isAsBefore = header.recordCount === 0 && (header.producerId < 0 || this.#isLastOfProducer(header))
     if (kept === 'all' || isAsBefore) return
     this.#isChanged = true
@@ -116,7 +121,7 @@ export class Round implements RoundWork<Inherited> {
   #sift(header: BatchHeader, bytes: Buffer, at: number): ReturnType<typeof sift> {
     const rules = this.#rules
     invariant(rules !== null, 'the first pass is over')
-    // An emptied batch counts, too: the marker of its transaction stays as long as it does.
+    // Track empty batches too, because a transaction's marker stays as long as any of its batches does.
     if (!isControl(header) && (this.#transactions.isAborted(header) || isReplaced(header, rules))) return null
     if (header.recordCount === 0) return null
     const records = unfold(header, bytes, at, this.#codecs)
@@ -129,7 +134,10 @@ export class Round implements RoundWork<Inherited> {
     return isControl(header) || endOf(header) === newest.end
   }
 
-  /** As in Kafka: its newest batch of records, or where it has none in its epoch, the markers of that. */
+  /**
+   * As in Kafka: whether this is the producer's last data batch or, if it has none in its current epoch, a marker of
+   * that epoch.
+   */
   #isLastOfProducer(header: BatchHeader): boolean {
     const last = this.#producers.get(header.producerId)
     if (last === undefined) return false
@@ -163,7 +171,9 @@ export class Sum implements FileSum {
   }
 }
 
-/** The same in the thread of the caller, for simulations and tests. `later`: how the answers come. */
+/**
+ * Runs compaction in the caller's thread, for simulations and tests. `later` decides when each call runs and resolves.
+ */
 export function compactionInPlace(
   codecs: Codecs,
   later: <T>(job: () => Promise<T>) => Promise<T> = job => job(),

@@ -1,7 +1,7 @@
 /**
- * A round of compaction over one partition: the plan's segments are read twice and written anew, a group of them at a time, beside the old
- * ones. What becomes of the new ones is the caller's to decide; a group is begun when the one before has taken its place, since a
- * tombstone must not go before what it deletes.
+ * One compaction round over one partition. The plan's segments are read twice and rewritten beside the old files, one
+ * group of segments at a time. The caller decides what happens to each new segment. A group starts only after the
+ * previous one has been swapped in, because a tombstone must not be removed before the records that it deletes.
  */
 
 import { systemCode, TidelogError } from '../../base/errors.ts'
@@ -30,48 +30,48 @@ import type { Inherited } from './segment-draft.ts'
 export interface RoundParts {
   readonly log: PartitionLog
   readonly compute: Compute
-  /** Memory for the newest offsets of keys. */
+  /** Memory limit of the map from keys to their newest offsets. */
   readonly mapBytesMax: number
   readonly segmentBytes: number
   readonly indexIntervalBytes: number
   readonly deleteRetentionMs: number
-  /** Those that have an offset in `[from, to)`. */
+  /** Returns the aborted transactions that overlap `[from, to)`. */
   readonly abortedIn: (from: Offset, to: Offset) => Promise<readonly AbortedTransaction[]>
   readonly producers: readonly LastOfProducer[]
-  /** Throws where the work is not wanted any more. */
+  /** Throws if the round has been cancelled. */
   readonly check: () => void
   /** An id for a segment that is about to be written. */
   readonly takeId: () => Promise<SegmentId>
-  /** Puts the new segment in the place of the old ones. False: it did not come to that, and the round is over. */
+  /** Swaps the new segment in for the old ones. Returns false if the swap did not happen, which ends the round. */
   readonly replace: (made: Made) => Promise<boolean>
-  /** Removes what was written of a segment that is not wanted. */
+  /** Removes the files of a new segment that will not be used. */
   readonly discard: (segment: Pick<NewSegment, 'id' | 'base'>) => Promise<void>
-  /** Null where all segments of the plan are on the disk. */
+  /** Null if all segments of the plan are on disk. */
   readonly store: RoundStore | null
 }
 
-/** For the segments whose place is not the disk. */
+/** Access to the segments whose `place` is not `disk`. */
 export interface RoundStore {
   batchesOf(segment: SealedSegment): AsyncIterable<Buffer>
-  /** Of segments that were read, for a seal file. */
+  /** Returns the state that a new seal file inherits from segments that this round has read. */
   inheritedBy(group: readonly SealedSegment[]): Promise<Omit<Inherited, 'cleanedTo'>>
-  /** A new segment in the object store. `end` is called in any case. */
+  /** Starts a new segment in the object store. `end` is always called afterwards. */
   begin(group: readonly SealedSegment[]): {
     add(batches: Uint8Array): Promise<void>
-    /** As `RoundParts.replace`. */
+    /** Like `RoundParts.replace`. */
     replace(cleanedTo: Offset): Promise<boolean>
     end(): Promise<void>
   }
 }
 
-/** One segment in the place of several. */
+/** A compacted segment that replaces the segments in `old`. */
 export interface Made extends NewSegment, Pick<NewSegmentEnd, 'bytes' | 'maxTimestamp' | 'checksum'> {
   readonly old: readonly SegmentId[]
   readonly gone: Gone
   readonly cleanedTo: Offset
 }
 
-/** How much went, in all. */
+/** Runs the round, and returns how many segments it replaced and how many records and bytes it removed. */
 export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { segments: number }> {
   const { log, compute, producers, deleteRetentionMs, mapBytesMax, check } = parts
   const { clock, random } = log.store.io
@@ -106,7 +106,10 @@ export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { 
   }
 }
 
-/** The first pass. Resolves to where the map ends: behind the last segment, or at the record for which it had no room. */
+/**
+ * The first pass. Resolves to the offset at which the key map ends: the end of the last segment, or the first record
+ * that did not fit.
+ */
 async function mapNewest(
   dirty: readonly SealedSegment[],
   work: Remote<RoundWork<Inherited>>,
@@ -190,7 +193,7 @@ async function replaceInStore(group: readonly SealedSegment[], making: Making, p
     await making.work.startSegment({ id: 0, base, end, leaderEpoch, indexIntervalBytes: parts.indexIntervalBytes })
     await cleanInto(target, group, making)
     const cleanedTo = Math.min(making.mappedEnd, end) as Offset
-    // Its objects have directories, and the seal is not used.
+    // No seal file is needed, because the segment's objects have their own directories.
     const unsealed = { producers: [], producersAtBase: null, knowsProducers: false, timesSettled: false, cleanedTo }
     const { rest, gone } = await making.work.endSegment(unsealed)
     if (gone === null && isCleanAlone(group)) return 'clean'
@@ -220,7 +223,10 @@ const nothingGone: Gone = { records: 0, bytes: 0 }
 const isCleanAlone = (group: readonly SealedSegment[]) =>
   group.length === 1 && group.every(({ cleanedTo, end }) => cleanedTo >= end)
 
-/** Null where the one segment of the group is clean, and stays. */
+/**
+ * Writes the compacted segment for a group. Returns null if the group is a single segment that is already clean and
+ * unchanged.
+ */
 async function makeOne(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Made | null> {
   const { log, indexIntervalBytes } = parts
   const [first, last] = [group[0], group.at(-1)]
@@ -254,7 +260,9 @@ async function makeOne(group: readonly SealedSegment[], making: Making, parts: R
   }
 }
 
-/** What the new segment's seal has from those of the old ones, as far as they are there. */
+/**
+ * Collects the state that the new seal file inherits from the old segments' seal files, as far as those are readable.
+ */
 async function inheritedBy(copies: readonly SegmentCopy[], cleanedTo: Offset): Promise<Inherited> {
   const seals = await Promise.all(copies.map(sealOf))
   const [oldest, newest] = [seals[0], seals.at(-1)]
@@ -270,14 +278,17 @@ async function inheritedBy(copies: readonly SegmentCopy[], cleanedTo: Offset): P
 async function recordsIn(log: PartitionLog, segments: readonly SealedSegment[]): Promise<number> {
   let records = 0
   for (const segment of segments) {
-    // There are no more than offsets.
+    // Without a seal file, use the number of offsets as an upper bound.
     const seal = segment.place === 'disk' ? await sealOf(copyOf(log, segment)) : null
     records += seal?.records ?? segment.end - segment.base
   }
   return records
 }
 
-/** Null where it is lost: the segment counts as one that no round has seen, and the next one gives it another. */
+/**
+ * Returns null if the seal file is missing or corrupt. The segment then counts as never compacted, and the next round
+ * writes a new seal file.
+ */
 export async function sealOf(copy: SegmentCopy): Promise<SealBody | null> {
   try {
     return (await copy.seal()).body
@@ -293,5 +304,5 @@ function copyOf(log: PartitionLog, { id }: SealedSegment): SegmentCopy {
   return copy
 }
 
-/** The segment went meanwhile, with its topic or by retention: no error. */
+/** Not a failure: the segment was deleted meanwhile, with its topic or by retention. */
 export class Unwanted extends Error {}

@@ -1,7 +1,7 @@
 /**
- * The segment that compaction makes, before it is on a disk: its bytes in order, to be taken away as they come, and what its seal will say.
- * Offsets of which no record is left are covered by empty batches, so that a segment has no gaps; one that was a producer's newest
- * keeps his header. Readers are never given one.
+ * Builds a compacted segment in memory: emits its bytes in order as they are produced, and collects the contents of its
+ * seal file. Empty batches cover offsets of which no record is left, so that the segment has no gaps. If a producer's
+ * last batch is emptied, it keeps its header. Consumers never receive empty batches.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset, Position } from '../../base/ids.ts'
@@ -25,15 +25,15 @@ import { SegmentIndex } from '../segment-index.ts'
 import type { Codecs, Kept } from './clean-batch.ts'
 import type { Outflow } from './outflow.ts'
 
-/** What it inherits from the seals of those that it is made of. */
+/** The state that a compacted segment inherits from the seal files of its source segments. */
 export type Inherited = Pick<
   SealBody,
   'producers' | 'producersAtBase' | 'knowsProducers' | 'timesSettled' | 'cleanedTo'
 >
 
-/** Without records there is no codec, and no delete horizon. */
+/** An empty batch has no codec and no delete horizon. */
 const keptAttributes = logAppendTimeBit | transactionalBit | controlBit
-/** Of a batch that covers a gap. */
+/** Header fields of an empty batch that only fills a gap. */
 const nobodys = { attributes: 0, producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
 export class SegmentDraft {
@@ -45,7 +45,7 @@ export class SegmentDraft {
   #checksum = 0
   #maxTimestamp = -1
   #maxTimestampBase = -1
-  /** Where the next batch must begin. */
+  /** The offset at which the next batch must begin. */
   #end: Offset
 
   constructor(segment: NewSegmentStart, out: Outflow) {
@@ -55,12 +55,12 @@ export class SegmentDraft {
     this.#end = segment.base
   }
 
-  /** Of all that it has. */
+  /** The segment's size so far. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** A batch as it is, at `at`. */
+  /** Appends the batch at position `at` unchanged. */
   copy(header: BatchHeader, bytes: Buffer, at: number): void {
     this.#fillTo(header.baseOffset)
     const start = this.#out.reserve(header.bytes)
@@ -68,7 +68,10 @@ export class SegmentDraft {
     this.#note(header, start)
   }
 
-  /** What is kept of the batch at `at`, behind its own header: its offsets and its producer's sequences stay. */
+  /**
+   * Appends the kept records of the batch at position `at` under its original header, so that its offsets and producer
+   * sequence numbers do not change.
+   */
   repack(header: BatchHeader, bytes: Buffer, at: number, kept: Kept, { compress }: Codecs): void {
     this.#fillTo(header.baseOffset)
     const codec = codecOfBatch(header) ?? 'none'
@@ -95,13 +98,13 @@ export class SegmentDraft {
     this.#note({ ...header, bytes: length, maxTimestamp, recordCount: kept.count }, start)
   }
 
-  /** The header of a batch of which no record stays. */
+  /** Appends only the header of a batch of which no record survives. */
   keepEmpty(header: BatchHeader): void {
     this.#fillTo(header.baseOffset)
     this.#addEmpty({ ...header, attributes: header.attributes & keptAttributes })
   }
 
-  /** Everything is in it. */
+  /** Completes the segment after its last batch, and encodes its seal file. */
   finish(inherited: Inherited): { seal: Uint8Array; bytes: number; maxTimestamp: number; checksum: number } {
     const { id: segmentId, base, end, leaderEpoch } = this.#segment
     this.#fillTo(end)
@@ -117,7 +120,7 @@ export class SegmentDraft {
       maxTimestamp,
       maxTimestampBase: this.#maxTimestampBase,
       holes: [],
-      // Their records are gone, here and in older segments.
+      // Compaction has removed the records of aborted transactions, in this segment and in older ones.
       aborted: [],
       ...inherited,
     }
@@ -143,7 +146,7 @@ export class SegmentDraft {
     this.#addEmpty({ baseOffset: from, lastOffsetDelta: to - from - 1, ...nobodys })
   }
 
-  /** It states no time, as no look-up by time is to end in it. */
+  /** An empty batch has no timestamps, so that no lookup by timestamp ends at it. */
   #addEmpty({ baseOffset, lastOffsetDelta, attributes, producerId, producerEpoch, baseSequence }: Emptied): void {
     const start = this.#out.reserve(batchHeaderBytes)
     const to = this.#out.bytes.subarray(start, start + batchHeaderBytes).fill(0)

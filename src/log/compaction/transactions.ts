@@ -1,6 +1,6 @@
 /**
- * What compaction must know of transactions while it goes through a log, as Kafka's cleaner does: records of aborted ones go, and
- * the marker that ends a transaction may go once no batch of it is left before it.
+ * Tracks transactions while compaction scans a log, as Kafka's log cleaner does. Records of aborted transactions are
+ * removed. A transaction's marker may be removed once none of its batches is left.
  */
 import type { AbortedTransaction } from '../../io/compaction.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
@@ -9,12 +9,15 @@ import { controlBit, transactionalBit } from '../../wire/record-batch.ts'
 const markers = { abort: 0, commit: 1 } as const
 
 export class Transactions {
-  /** In order of their first offset. */
+  /** Sorted by first offset. */
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0
-  /** Aborted ones that are open at this place of the log: whether a batch of theirs was met. */
+  /**
+   * Aborted transactions that are open at the scan position, by producer id. The value says whether one of their
+   * batches was seen.
+   */
   readonly #openAborted = new Map<number, boolean>()
-  /** Producers of others that are open here, with a batch. */
+  /** Producers whose other transactions are open at the scan position and have at least one batch. */
   readonly #openOthers = new Set<number>()
 
   constructor(aborted: readonly AbortedTransaction[]) {
@@ -31,13 +34,16 @@ export class Transactions {
     return isAborted
   }
 
-  /** Whether nothing is left of what a control batch ends. `key`: of its record; null where there is none. */
+  /**
+   * Whether no batch is left of the transaction that this control batch ends. `key` is the control record's key, or
+   * null if it has none.
+   */
   isNeedless(header: BatchHeader, key: Buffer | null): boolean {
     this.#openUpTo(header)
     const type = key !== null && key.length >= 4 ? key.readInt16BE(2) : -1
     if (type === markers.commit) return !this.#openOthers.delete(header.producerId)
     if (type !== markers.abort) return false
-    // Of an emptied batch nobody has noted any more that it was aborted.
+    // Check `#openOthers` too: an aborted transaction whose batch was emptied earlier is no longer listed as aborted.
     const hadBatches = this.#openOthers.delete(header.producerId) || this.#openAborted.get(header.producerId) === true
     this.#openAborted.delete(header.producerId)
     return !hadBatches

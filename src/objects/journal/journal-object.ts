@@ -1,6 +1,7 @@
 /**
- * A numbered object of a journal, and the seal that ends a journal (docs/formats/objects.md). Only a takeover reads these objects, and it reads
- * them whole, so their directory is short and one checksum covers all batches.
+ * The formats of a numbered journal object, and of the seal that ends a journal (docs/formats/objects.md). Only a
+ * takeover reads these objects, and it reads them whole. So their directory is short, and one checksum covers all
+ * batches.
  */
 import { crc32c, joinCrc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -47,9 +48,12 @@ export interface JournalPart {
   readonly segment: SegmentId
   readonly base: Offset
   readonly end: Offset
-  /** Whole batches in each. */
+  /** Each buffer holds whole batches. */
   readonly batches: readonly Buffer[]
-  /** As of `end`: those that wrote in this part, or with `knowsProducers` all of the partition. */
+  /**
+   * The state as of `end` of the producers that wrote in this part, or with `knowsProducers` of all the partition's
+   * producers.
+   */
   readonly producers: readonly ProducerState[]
   readonly knowsProducers: boolean
 }
@@ -69,7 +73,10 @@ type Owner = Pick<Journal, 'id' | 'nodeId' | 'incarnation'>
 
 export const bytesOf = (batches: readonly Buffer[]): number => batches.reduce((sum, { length }) => sum + length, 0)
 
-/** Batches of this average size are put as they are. Smaller ones are joined, so that a put does not write thousands of pieces. */
+/**
+ * Batches of at least this average size are uploaded without copying. Smaller ones are concatenated, so that a put does
+ * not write thousands of chunks.
+ */
 const uncopiedBytesMin = 64 * 1024
 
 export function encodeJournalObject(clusterId: ClusterId, journal: Owner, object: JournalObject): Encoded {
@@ -85,13 +92,13 @@ export function encodeJournalObject(clusterId: ClusterId, journal: Owner, object
   return { body: ropeOf(header, ...batches.chunks, directory, footer), crc32c: sum }
 }
 
-/** Every node makes the same bytes. */
+/** Deterministic: every node encodes the same bytes. */
 export function encodeSeal(clusterId: ClusterId, journal: Owner, number: number): Encoded {
   const header = encodeHeader({ kind: 'seal', clusterId, name: { ...journal, number } })
   return { body: ropeOf(header), crc32c: crc32c(header) }
 }
 
-/** Throws `CORRUPT` unless these are all bytes of that object of that journal. */
+/** Throws `CORRUPT` unless `bytes` is the complete, intact object `number` of that journal. */
 export function decodeJournalObject(bytes: Buffer, key: string, journal: number, number: number): JournalObject {
   const { from, length, checksum } = readFooter(bytes, bytes.length, key).directory
   const record = bytes.subarray(from, from + length)
@@ -108,7 +115,7 @@ export function decodeJournalObject(bytes: Buffer, key: string, journal: number,
   return { number, storedBelow: directory.storedBelow, parts }
 }
 
-/** By the object's end alone. */
+/** Reads `storedBelow` from the object's tail only. */
 export async function loadStoredBelow(store: Pick<ObjectStore, 'get'>, key: string): Promise<number> {
   return decodeSound(journalDirectory, (await loadEnd(store, key)).directory, key, 0).storedBelow
 }

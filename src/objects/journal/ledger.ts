@@ -1,19 +1,19 @@
 /**
- * What a journal's writer remembers of its acknowledged objects: which stretches the next shared object takes, and which objects a takeover
- * no longer needs then. Pure.
+ * The journal writer's bookkeeping of acknowledged objects: which offset ranges go into the next shared object, and
+ * which numbered objects a takeover then no longer needs. It does no I/O.
  *
- * Only committed parts are gathered. A roll may end a segment before a part that is in the journal, and a shared object must not reach beyond
- * that end, neither with its batches nor with its producers.
+ * Only committed parts are gathered. A roll may seal a segment before a part that is already in the journal, and
+ * neither the batches nor the producer state of a shared object may go beyond that end.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { type ProducerState, type ProducerTable, putProducer } from '../../log/producers.ts'
 import { bytesOf, type JournalPart } from './journal-object.ts'
 import type { SentObject } from './queue.ts'
 
-/** What a shared object is to have of a segment. The batches are in the writer's cache copy. */
+/** One segment's range for a shared object. The batches themselves are in the writer's cache copy. */
 export type Gathered = Omit<JournalPart, 'batches'>
 
-/** How far a segment is committed; `isFinal` where it will never be committed further. */
+/** Returns how far a segment is committed. `isFinal` is true if it will never be committed further. */
 export type CommitOf = (segment: SegmentId) => { readonly end: number; readonly isFinal: boolean }
 
 interface Undecided extends Gathered {
@@ -22,36 +22,41 @@ interface Undecided extends Gathered {
 }
 
 interface Entry {
-  /** Committed, and in no shared object yet. */
+  /** `base` to `end` is the range that is committed but not in a shared object yet. */
   base: Offset
   end: Offset
   bytes: number
-  /** As of `end`. */
+  /** The producer state as of `end`. */
   readonly producers: ProducerTable
   knowsProducers: boolean
-  /** Those that have written since `base`; null while no shared object has all of them. */
+  /**
+   * The ids of the producers that have written since `base`. Null while no shared object has the full producer state.
+   */
   changed: Set<number> | null
 }
 
-/** A stretch has all producers unless they would outweigh its batches by far: the next writer then needs one request for them. */
+/**
+ * A range includes the full producer state unless that would be far larger than its batches. The next writer can then
+ * load the state with one request.
+ */
 const producerBytes = 150
 const producersBytesMin = 4096
 
 export class JournalLedger {
   readonly #entries = new Map<SegmentId, Entry>()
   readonly #undecided = new Map<SegmentId, Undecided[]>()
-  /** The sizes of the acknowledged objects from `#from` on. */
+  /** The sizes of the acknowledged objects, from number `#from` on. */
   #sizes: number[] = []
   #from = 0
   #untrimmedBytes = 0
   #ungatheredBytes = 0
 
-  /** What a takeover would have to read. */
+  /** The bytes of numbered objects that a takeover would have to read. */
   get untrimmedBytes(): number {
     return this.#untrimmedBytes
   }
 
-  /** What the next shared object would have at most. */
+  /** The most bytes that the next shared object would hold. */
   get ungatheredBytes(): number {
     return this.#ungatheredBytes
   }
@@ -66,7 +71,7 @@ export class JournalLedger {
     }
   }
 
-  /** Takes over the parts that are committed by now, and forgets those that never will be. */
+  /** Accepts the parts that are committed by now, and discards those that never will be. */
   settle(commitOf: CommitOf): void {
     for (const [segment, parts] of this.#undecided) {
       const { end, isFinal } = commitOf(segment)
@@ -76,8 +81,9 @@ export class JournalLedger {
   }
 
   /**
-   * The stretches of the next shared object, which count as gathered from here on. With that object a takeover needs the numbered ones from
-   * `from` on. `isNeeded`: the segment's records are nowhere but in the journal.
+   * Returns the ranges for the next shared object, which count as gathered from now on. Once that object exists, a
+   * takeover needs only the numbered objects from `from` on. `isNeeded` returns whether a segment's records exist only
+   * in the journal.
    */
   gather(isNeeded: (segment: SegmentId) => boolean) {
     const stretches: Gathered[] = []
@@ -91,7 +97,7 @@ export class JournalLedger {
     return { stretches, from, isAll: this.#undecided.size === 0 }
   }
 
-  /** The metadata has agreed that nothing below is needed. */
+  /** Called when the metadata has recorded that the objects below `from` are no longer needed. */
   trimmed(from: number): void {
     for (const bytes of this.#sizes.slice(0, from - this.#from)) this.#untrimmedBytes -= bytes
     this.#sizes = this.#sizes.slice(from - this.#from)

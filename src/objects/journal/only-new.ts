@@ -1,10 +1,12 @@
 /**
- * Journals rest on one promise of the store: of all puts that ask for a new object under one key, one succeeds. That is tried, not believed:
+ * Journals rely on one guarantee of the store: of all conditional puts (create only if absent) to one key, exactly one
+ * succeeds. This file tests that guarantee instead of assuming it:
  *
- *     puts at the same time: one wins ──► a later put: the key is taken ──► get: the winner's bytes
+ *     concurrent puts: one wins ──► a later put: the key exists ──► get: the winner's bytes
  *
- * The race finds a store that looks first and writes afterwards. The later put finds one that ignores the condition, also where a limit on
- * the writes to a key has refused all racers but one. Only a clear response is a verdict: a put that fails says nothing, and is repeated.
+ * The race detects a store that checks first and writes afterwards. The later put detects one that ignores the
+ * condition, even if a per-key write limit has refused all racers but one. Only a clear response counts as a result: a
+ * put that fails proves nothing, and is repeated.
  */
 
 import { crc32c } from '../../base/crc32c.ts'
@@ -16,24 +18,33 @@ import type { Random } from '../../io/random.ts'
 import { keyPauseMs, patiently, type Sleep } from '../retry.ts'
 import { hasBody } from './shared-object.ts'
 
-/** Races before a store is used for the first time, and at every later start. */
+/** The number of races: `thorough` before a store is first used, and `quick` at every later start. */
 export const rounds = { thorough: 10, quick: 1 }
 const racers = 16
 const laterPutsMax = 6
 
 export interface FencingTrial {
   readonly store: ObjectStore
-  /** For the races, where `store` repeats what fails: racers that come again would queue up at a limit on the writes to a key. */
+  /**
+   * A store without retries for the races, if `store` retries failures. Retried racers would queue up at a per-key
+   * write limit.
+   */
   readonly racing?: ObjectStore
-  /** Used by nobody else. */
+  /** A folder that only this test uses. */
   readonly folder: string
   readonly rounds: number
   readonly sleep: Sleep
-  /** The process goes on after a good result, which then does not wait until the objects are deleted. */
+  /**
+   * True if the process keeps running after a good result, which is then returned without waiting for the test objects
+   * to be deleted.
+   */
   readonly goesOn?: boolean
 }
 
-/** Null where the store keeps the promise. Rejects with the store's error where there is no verdict. */
+/**
+ * Returns why the store's conditional puts are not atomic, or null if they are. Rejects with the store's error if the
+ * test is inconclusive.
+ */
 export async function whyNotAtomic(trial: FencingTrial): Promise<string | null> {
   const { store, folder, sleep } = trial
   const races: Race[] = []
@@ -53,7 +64,7 @@ export async function whyNotAtomic(trial: FencingTrial): Promise<string | null> 
   }
 }
 
-/** For a start that cannot do without journals. */
+/** Runs the test for a start that cannot work without journals, and throws if the store fails it. */
 export async function mustFence(
   {
     clock,
@@ -76,7 +87,10 @@ export const checkFolder = (random: Random): string => `check/${Buffer.from(rand
 
 export const fencingAdvice = 'use a store with conditional writes, which tidelog store check tests'
 
-/** A delete counts as a write to the key, too. Resolves to the keys that are left. */
+/**
+ * Deletes keys that were just written, with retries, because a delete also counts toward a per-key write limit.
+ * Resolves to the keys that are left.
+ */
 export async function removeSoonAfterPut(store: ObjectStore, keys: readonly string[], sleep: Sleep) {
   const left = await patiently(() => store.remove(keys), sleep)
   if (left.length === 0) return left
@@ -84,10 +98,10 @@ export async function removeSoonAfterPut(store: ObjectStore, keys: readonly stri
   return patiently(() => store.remove(left), sleep)
 }
 
-/** The puts to one key. Each has a byte of its own. */
+/** One race of conditional puts to a key. Each put has a different one-byte body. */
 class Race {
   readonly key: string
-  /** A response has shown that the object exists. */
+  /** True once a response has shown that the object exists. */
   isTaken = false
   readonly #trial: FencingTrial
   readonly #winners: number[] = []
@@ -100,7 +114,7 @@ class Race {
   async run(): Promise<string | null> {
     await Promise.allSettled(Array.from({ length: racers }, (_, racer) => this.#put(racer, this.#trial.racing)))
     if (this.#winners.length > 1) return `${this.#winners.length} of ${racers} succeeded at a time`
-    // A store that is away is found out here, and not after all rounds.
+    // If every racer failed, try again now, so that an unreachable store is detected here and not after all rounds.
     return this.isTaken ? null : this.putLater()
   }
 
@@ -131,14 +145,19 @@ class Race {
     return outcome
   }
 
-  /** Rejects where the store refuses puts without a condition as well: a bucket that is missing is no verdict. */
+  /**
+   * Rejects if the store also refuses unconditional puts. A missing bucket, for example, says nothing about atomicity.
+   */
   async #putPlain(): Promise<void> {
     const [key, bytes] = [`${this.key}-plain`, Buffer.of(0)]
     await this.#trial.store.put(key, ropeOf(bytes), crc32c(bytes), false)
     await removeSoonAfterPut(this.#trial.store, [key], this.#trial.sleep)
   }
 
-  /** The winner's response may be lost. */
+  /**
+   * Checks that the object still has the winner's bytes. There may be no known winner, because its response may have
+   * been lost.
+   */
   async #whyNotKept(): Promise<string | null> {
     const { store, sleep } = this.#trial
     const [winner] = this.#winners

@@ -1,8 +1,9 @@
 /**
- * Which batches go into which numbered object of a journal, when an object is put, and which are acknowledged. Pure: its driver tells it the
- * time and what the store has confirmed.
+ * Decides which batches go into which numbered journal object, when an object is uploaded, and which objects are
+ * acknowledged. It is pure: its driver supplies the time and the store's confirmations.
  *
- * Objects are acknowledged in the order of their numbers. A takeover seals the journal at the first free number, and ignores what lies behind.
+ * Objects are acknowledged in the order of their numbers, because a takeover seals the journal at the first free number
+ * and ignores later objects.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { ProducerState } from '../../log/producers.ts'
@@ -13,16 +14,16 @@ export interface QueuedBatch {
   readonly base: Offset
   readonly end: Offset
   readonly bytes: Buffer
-  /** The state of its producer behind it; null without one. */
+  /** The state of the batch's producer after this batch. Null if it has no producer id. */
   readonly producer: ProducerState | null
-  /** All producers before it, with the first batch of a segment. */
+  /** The full producer state before this batch. Set only for the first batch of a segment. */
   readonly atBase: readonly ProducerState[] | null
 }
 
 export interface QueueLimits {
-  /** An object goes at once when it has so much. */
+  /** An object is uploaded at once when it reaches this size. */
   readonly objectBytes: number
-  /** A smaller one goes so long after the one before. */
+  /** A smaller object is uploaded this long after the previous one. */
   readonly ackMs: number
 }
 
@@ -30,7 +31,7 @@ export interface SentObject extends JournalObject {
   readonly bytes: number
 }
 
-/** From the oldest object that is not confirmed on. */
+/** The most objects in flight, counted from the oldest unconfirmed one. */
 export const putsMax = 8
 
 export class JournalQueue {
@@ -38,7 +39,7 @@ export class JournalQueue {
   #waiting: QueuedBatch[] = []
   #waitingBytes = 0
   #sentBytes = 0
-  /** By number, from `#storedBelow` on. */
+  /** The objects in flight, in order from number `#storedBelow` on. */
   readonly #sent: { readonly object: SentObject; isStored: boolean }[] = []
   #storedBelow = 0
   #sentMs = Number.NEGATIVE_INFINITY
@@ -47,7 +48,7 @@ export class JournalQueue {
     this.#limits = limits
   }
 
-  /** Of batches that are not acknowledged. */
+  /** The size of all unacknowledged batches. */
   get bytes(): number {
     return this.#waitingBytes + this.#sentBytes
   }
@@ -57,7 +58,7 @@ export class JournalQueue {
     this.#waitingBytes += batch.bytes.length
   }
 
-  /** When the next object is to be put; null while nothing waits, or too many puts are under way. */
+  /** When the next object is due. Null while no batch is waiting, or too many puts are in flight. */
   get dueMs(): number | null {
     if (this.#waiting.length === 0 || this.#sent.length >= putsMax) return null
     const { objectBytes, ackMs } = this.#limits
@@ -83,7 +84,7 @@ export class JournalQueue {
     return object
   }
 
-  /** An object without batches; null while others wait or are under way. */
+  /** Returns an object without batches. Null while batches are waiting or objects are in flight. */
   takeEmpty(): SentObject | null {
     if (this.#waiting.length + this.#sent.length > 0) return null
     const object = { number: this.#storedBelow, storedBelow: this.#storedBelow, parts: [], bytes: 0 }
@@ -91,14 +92,17 @@ export class JournalQueue {
     return object
   }
 
-  /** The journal goes on in another store, which has none of these. Returns the objects that are not acknowledged. */
+  /**
+   * Called when the journal moves to another store, which has none of the objects in flight. Returns the unacknowledged
+   * objects.
+   */
   startOver(ackMs: number): SentObject[] {
     this.#limits = { ...this.#limits, ackMs }
     for (const sent of this.#sent) sent.isStored = false
     return this.#sent.map(({ object }) => object)
   }
 
-  /** The store has this object. Returns those that are acknowledged by that, in their order. */
+  /** Records that the store has this object. Returns the objects that this acknowledges, in order. */
   stored(number: number): SentObject[] {
     const sent = this.#sent[number - this.#storedBelow]
     if (sent !== undefined) sent.isStored = true

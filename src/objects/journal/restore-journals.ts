@@ -1,8 +1,8 @@
 /**
- * A restore takes over all journals before it looks at anything else. That fences their writers, if they still run, and leaves stored segments
- * like any that are whole in the store.
+ * A restore takes over all journals before it reads anything else. That fences their writers, if they are still
+ * running. Afterwards, diskless segments are like any other fully uploaded segment.
  *
- * A journal on a volume that this node does not see stays closed, and its partitions wait for a node that does.
+ * A journal on a volume that this node cannot see stays closed, and its partitions wait for a node that can.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { sideBySide } from '../../base/side-by-side.ts'
@@ -13,13 +13,13 @@ import type { Metadata } from '../../cluster/metadata.ts'
 import type { Taking } from '../restore-io.ts'
 import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from './takeover.ts'
 
-/** Each holds a part of its journal in memory. */
+/** Each concurrent takeover holds a part of its journal in memory. */
 const takeoversMax = 4
 
 export const missingVolumeText = ({ store }: Journal): string =>
   `it is on the volume ${store}, which this node does not see; start a node with that volume as --journal-store, or with --accept-data-loss if the volume is lost for good`
 
-/** Changes `state`, and opens no segment. */
+/** Takes over all journals. Modifies `state`, and opens no segment. */
 export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: Metadata): Promise<void> {
   const { store, nowMs, warn } = io
   const onLoss = (what: string) => {
@@ -48,7 +48,10 @@ export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: M
   followJournals(state)
 }
 
-/** A partition that has lost replicated segments is repaired by the restore, which has to know all its records for that. */
+/**
+ * Whether the partition can wait for a node that sees the volume. It cannot if it has lost replicated segments, because
+ * the restore must know all its records to repair it.
+ */
 function canWait(state: Metadata, { partition }: JournalSegment): boolean {
   const chain = state.partition(partition)?.chain ?? []
   return chain.every(segment => isStored(segment) || isArchived(segment) || segment.state === 'deleting')

@@ -1,7 +1,8 @@
 /**
- * Fences the writer of a closed journal: a seal takes the first free number. The writer acknowledges objects in order and puts them only if they
- * are new, so it can acknowledge nothing at or behind the seal, however late it wakes up. Any number of nodes may do this at once, and all find
- * the same number. A list only tells where to begin: it may be out of date.
+ * Fences the writer of a closed journal by putting a seal at the first free object number. The writer uses conditional
+ * puts and acknowledges objects in order, so it can acknowledge nothing at or after the seal, however late it resumes.
+ * Any number of nodes may seal concurrently, and all find the same number. A listing only shows where to begin, because
+ * it may be stale.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Journal } from '../../cluster/journals.ts'
@@ -14,8 +15,8 @@ import { putsMax } from './queue.ts'
 export type JournalStore = Pick<ObjectStore, 'put' | 'get' | 'list'>
 
 /**
- * Resolves to the sizes of the objects before the seal, by number and in order. `onMissing` is told of an object that was acknowledged and is
- * gone; if it returns, the journal is sealed behind the gap.
+ * Resolves to the sizes of the objects before the seal, keyed by number and in order. `onMissing` is called for an
+ * acknowledged object that is missing. If it returns without throwing, the journal is sealed after the gap.
  */
 export async function sealJournal(
   store: JournalStore,
@@ -45,7 +46,10 @@ export async function sealJournal(
   }
 }
 
-/** Below which number all objects were in the store, as those behind `number` show. Without proof, a free number is a put that never arrived. */
+/**
+ * Returns the number below which all objects were once in the store, as proven by the objects after `number`. Without
+ * such proof, a free number is a put that never arrived.
+ */
 async function provenStored(
   store: JournalStore,
   keyOf: (number: number) => string,

@@ -1,6 +1,7 @@
 /**
- * A shared object: stretches of many segments of one journal (docs/formats/objects.md). Each stretch has its own directory right behind its
- * blocks, so a reader of one partition fetches nothing of the others. The directory at the object's end lists the stretches for a takeover.
+ * A shared object holds ranges of many segments of one journal (docs/formats/objects.md). Each range has its own
+ * directory right after its blocks, so a reader of one partition fetches nothing of the others. The directory at the
+ * object's end lists the ranges for a takeover.
  */
 
 import { crc32c, joinCrc32c } from '../../base/crc32c.ts'
@@ -40,7 +41,7 @@ const sharedDirectory = message({
         length: int64,
         crc: uint32,
         maxTimestamp: int64,
-        /** As in a part. With the number of batches it can be joined to the checksum of the segment. */
+        /** Same as a part's `checksum`. Together with `batches`, it can be combined into the segment's checksum. */
         checksum: uint32,
         batches: int64,
       }),
@@ -56,14 +57,14 @@ export interface SharedObject extends Encoded {
   readonly stretches: readonly Stretch[]
 }
 
-/** Keeps the memory that it is given until the object is not needed any more. */
+/** Builds a shared object. It references the buffers that it is given until the object is no longer needed. */
 export class SharedObjectWriter {
   readonly #clusterId: ClusterId
   readonly #journal: number
   readonly #name: ObjectName
   readonly #chunks: Buffer[] = []
   readonly #stretches: Stretch[] = []
-  /** Short pieces, which are joined so that a put does not write thousands. */
+  /** Short chunks, which are concatenated so that a put does not write thousands of them. */
   #short: Buffer[] = []
   #size = 0
   #crc = 0
@@ -79,7 +80,7 @@ export class SharedObjectWriter {
     return this.#stretches.length === 0
   }
 
-  /** The batches have been checked against their checksums. */
+  /** Adds a segment's range. Its batches must already be verified against their checksums. */
   add(partition: PartitionId, { id, leaderEpoch }: Pick<Segment, 'id' | 'leaderEpoch'>, content: JournalPart): void {
     const { base, end, batches, producers, knowsProducers } = content
     const writer = new PartitionObjectWriter(this.#clusterId, this.#name, { partition, id, leaderEpoch, base })
@@ -100,7 +101,7 @@ export class SharedObjectWriter {
   }
 
   finish(): SharedObject {
-    // A reader asks for so much behind the blocks of any part.
+    // Pad, because a reader requests this many bytes after the blocks of any part.
     this.#append(Buffer.alloc(sharedPartBytes))
     const directory = encodeRecord(sharedDirectory, { stretches: this.#stretches })
     const footer = encodeFooter('b', this.#size, directory)
@@ -141,7 +142,9 @@ function countBatches(batches: Buffer): number {
   return count
 }
 
-/** Puts it and reads its end back. Rejects with `STORE_UNKNOWN` where that differs, so that the caller tries again. */
+/**
+ * Uploads the object and reads its tail back. Rejects with `STORE_UNKNOWN` if that differs, so that the caller retries.
+ */
 export async function putShared(store: Pick<ObjectStore, 'put' | 'get'>, object: SharedObject): Promise<void> {
   const { key, body } = object
   await store.put(key, body, object.crc32c, false)
@@ -149,7 +152,7 @@ export async function putShared(store: Pick<ObjectStore, 'put' | 'get'>, object:
     throw new TidelogError('STORE_UNKNOWN', `${key} differs when it is read back from the object store`)
 }
 
-/** Whether the object ends as this body does. A response may be damaged, so one that differs is asked for again. */
+/** Whether the stored object's tail matches `body`. A mismatch is read again, because a response may be corrupt. */
 export async function hasBody(store: Pick<ObjectStore, 'get'>, key: string, body: Rope): Promise<boolean> {
   for (let reads = 0; reads < readBacksMax; reads++) {
     const found = await orNull(store.get(key, { last: objectTailBytes }))

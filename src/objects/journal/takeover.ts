@@ -1,10 +1,10 @@
 /**
- * Finds the records of a closed journal, and says what its segments come to:
+ * Recovers the records of a closed journal, and determines where its segments end:
  *
- *     seal ──► directories of the shared objects ──► numbered objects, put as more shared objects ──► `takeIn` commands
+ *     seal ──► directories of the shared objects ──► numbered objects, rewritten as more shared objects ──► `takeIn` commands
  *
- * Any node may do this, several at once, and again after any step. They all find the same ends, as nothing that they read changes while a
- * segment is still to be taken in. The caller proposes the commands.
+ * Any node may do this, several at once, and may start over after any step. All find the same ends, because nothing
+ * that they read changes while a segment is still to be taken in. The caller proposes the commands.
  */
 import { joinCrc32c } from '../../base/crc32c.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -23,36 +23,39 @@ import { loadStretches, putShared, SharedObjectWriter, type Stretch } from './sh
 
 export interface TakeoverIo {
   readonly clusterId: ClusterId
-  /** The cluster's store, with the shared objects. Both stores repeat a request where that may help. */
+  /** The cluster's store, which has the shared objects. Both stores retry requests when that may help. */
   readonly store: JournalStore
-  /** The store that the journal's record names; null for a volume that is given up. */
+  /** The store that the journal's metadata record names. Null for a volume that is declared lost. */
   readonly journalStore: JournalStore | null
-  /** Never given before. */
+  /** Returns an object name that was never used before. */
   readonly nextName: () => ObjectName
-  /** Told of acknowledged records that are gone. It throws unless an operator has accepted the loss. */
+  /** Called when acknowledged records are missing. Throws unless an operator has accepted the loss. */
   readonly onLoss: (what: string) => void
 }
 
-/** What was found of one segment, from its base on without a gap. */
+/** The records recovered for one segment, contiguous from its base offset. */
 export interface TakenSegment extends JournalSegment {
   readonly archive: ArchivedRange[]
   bytes: number
   maxTimestamp: number
   checksum: number
-  /** Behind `archive`, and behind the parts that wait for the next shared object. */
+  /** The end offset of `archive` and of the parts that wait for the next shared object. */
   end: Offset
-  /** Records may be missing. */
+  /** True if records may be missing. */
   isCut: boolean
 }
 
-/** So much of the journal is held in memory, and then put as one shared object. */
+/** Up to this much of the journal is held in memory, and then uploaded as one shared object. */
 const heldBytesMax = 64 << 20
 const getsMax = 32
 const getsBytesMax = 32 << 20
-/** A store may damage a response. */
+/** Reads are repeated because a store may corrupt a response. */
 const readsMax = 3
 
-/** Not those of a topic that is being deleted: the writer may have let their records go. */
+/**
+ * The segments whose records a takeover must recover. Excludes topics that are being deleted, because the writer may
+ * have discarded their records.
+ */
 export const pendingSegments = (metadata: Metadata, id: number): JournalSegment[] =>
   metadata.journals
     .segmentsOf(id)
@@ -93,7 +96,7 @@ export async function takeOverJournal(
     const { id, end } = taken.segment
     if (end !== null && taken.end < end) taken.isCut = true
     if (taken.isCut) io.onLoss(`segment ${id} lacks its records from offset ${taken.end} on`)
-    // What was lost may have been the newest records of any open segment.
+    // A lost object may have held the newest records of any open segment.
     if (end === null && isDamaged) taken.isCut = true
   }
   return found.all()
@@ -102,7 +105,10 @@ export async function takeOverJournal(
 const lossesPerLine = 50
 const lossesMax = 1000
 
-/** For the log: where partitions end or have a gap after an accepted loss. Nobody knows how many records an open segment had. */
+/**
+ * Formats log lines that say where partitions end or have a gap after an accepted loss. It is unknown how many records
+ * an open segment had.
+ */
 export function lossLines(metadata: Metadata, taken: readonly TakenSegment[]): string[] {
   const losses = taken.flatMap(({ partition, segment, end, isCut }) => {
     const topic = metadata.topics.get(partition.topicId)
@@ -169,7 +175,10 @@ class Findings {
     for (const stretch of object.stretches) this.#addRange(object.ref, stretch)
   }
 
-  /** A part may be in a shared object too. What lies behind the end of a sealed segment was not committed in it. */
+  /**
+   * Whether the part continues its segment; if so, advances the segment's end. Skips a part that a shared object
+   * already has, and parts beyond a sealed segment's end, which were not committed in it.
+   */
   #goesOn({ segment, base, end }: Pick<JournalPart, 'segment' | 'base' | 'end'>): boolean {
     const taken = this.#segments.get(segment)
     if (taken === undefined || end <= taken.end || end > (taken.segment.end ?? end)) return false
@@ -196,7 +205,7 @@ function joined(parts: readonly JournalPart[]): JournalPart {
   return { ...(parts[0] as JournalPart), end, batches, producers: [...producers.values()] }
 }
 
-/** Objects that are fetched side by side. */
+/** Splits the objects into groups that are fetched concurrently. */
 function* groupsOf(sizes: ReadonlyMap<number, number>): Generator<(readonly [number, number])[]> {
   let group: (readonly [number, number])[] = []
   let bytes = 0
@@ -211,7 +220,7 @@ function* groupsOf(sizes: ReadonlyMap<number, number>): Generator<(readonly [num
   yield group
 }
 
-/** Null where the object is gone or corrupt each time, and `onLoss` returns. */
+/** Returns null if the object is missing or corrupt on every attempt and `onLoss` does not throw. */
 async function readSound<T>(read: () => Promise<T>, onLoss: (what: string) => void): Promise<T | null> {
   for (let reads = 1; ; reads++) {
     try {
@@ -225,12 +234,15 @@ async function readSound<T>(read: () => Promise<T>, onLoss: (what: string) => vo
   }
 }
 
-/** Roughly, as they are encoded. */
+/** The size limit of a `takeIn` command, and the approximate encoded sizes of its elements. */
 const commandBytesMax = 512 * 1024
 const segmentBytes = 200
 const rangeBytes = 100
 
-/** `place` gives the next segment of a partition whose open segment is taken in; with null the controller opens it. */
+/**
+ * `place` returns the placement of the next segment for a partition whose open segment is taken in. If it returns null,
+ * the controller opens that segment.
+ */
 export function* takeInCommands(
   journal: number,
   all: readonly TakenSegment[],
@@ -242,7 +254,7 @@ export function* takeInCommands(
   for (const [i, { partition, segment, archive, bytes, maxTimestamp, checksum, isCut }] of all.entries()) {
     const next = segment.end === null ? place(partition) : null
     const where = { topicId: partition.topicId, partition: partition.index, segment: segment.id }
-    // A checksum of 0 stands for one that is not known.
+    // Avoid 0, which stands for an unknown checksum.
     const facts = { bytes, maxTimestamp, checksum: checksum || 1, isCut }
     segments.push({ ...where, ...facts, archive, next: next === null ? [] : [next] })
     size += segmentBytes + archive.length * rangeBytes

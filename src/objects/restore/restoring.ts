@@ -1,10 +1,11 @@
 /**
- * An empty disk gets the state of the cluster that the store has. In this order, which makes of several restores at a time, and of an old
- * node that still runs, one truth (`objects/store-ownership.ts`):
+ * Restores a cluster's state from the object store onto an empty disk. The order of the steps ensures a single winner
+ * among concurrent restores and an old node that is still running (`objects/store-ownership.ts`):
  *
- *     list m/ ──► claim the next era ──► list again, choose the newest copy ──► apply the log ──► take in younger uploads ──► metadata ──► identity
+ *     list m/ ──► claim the next era ──► list again, choose the newest snapshot ──► apply the log ──► add later uploads ──► metadata ──► identity
  *
- * Cut off anywhere it leaves a claim that nobody uses, and a directory without identity; the next one begins anew.
+ * A restore that is interrupted at any step leaves only an unused claim and a data directory without an identity. The
+ * next one starts over.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -39,7 +40,7 @@ export interface Restored {
   readonly volumes: readonly string[]
 }
 
-/** `nodeId`: null for the one that made the newest copy. */
+/** With a null `nodeId`, the disk gets the id of the node that uploaded the newest snapshot. */
 export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: NodeId | null): Promise<Restored> {
   const { store, disk, random } = io
   const identity = { ...newIdentity(random, 0 as NodeId), clusterId: clusterId as TopicId }
@@ -47,7 +48,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   io.onClaimed?.(era)
   const { copy, key, state } = await newestState(io, clusterId, era)
   const self = { nodeId: nodeId ?? key.nodeId, diskId: identity.diskId }
-  // No life has this incarnation: the node's next one is higher.
+  // No process ever runs with this incarnation, because the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
   let names = 0
   const taking = { ...io, clusterId, nextName: () => ({ ...name, number: names++ }) }
@@ -65,7 +66,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   })
   if (io.isStateless === true) {
     metadata.isStateless = true
-    // No record is lost, so groups and transactions have nothing to make up for.
+    // No record is lost, so the group and transaction coordinators have nothing to repair.
     if (io.acceptDataLoss !== true) metadata.restoredFrom = 0
   }
   const { lastIndex, lastTerm } = copy.saved
@@ -89,7 +90,10 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   return { nodeId: self.nodeId, era, topics, volumes: [...new Set(closed.map(journal => journal.store))] }
 }
 
-/** One missing object does not keep a cluster down. Its segment stays as it is, so that it can be put back, unless the loss is accepted. */
+/**
+ * A missing object does not stop the restore. Its segment stays unchanged so that the object can be put back, unless
+ * the operator has accepted the loss.
+ */
 function settleMissing({ warn, acceptDataLoss, isStateless = false }: RestoreIo, state: Metadata, found: NamedRange[]) {
   const missing = found.filter(one => segmentToRead(state, one) !== undefined)
   if (missing.length === 0) return
@@ -105,7 +109,7 @@ function settleMissing({ warn, acceptDataLoss, isStateless = false }: RestoreIo,
   warn('the records from these offsets to the ends of their segments are lost')
 }
 
-/** Rejects with `REFUSED` where somebody else claims one at the same time. */
+/** Claims the next era. Rejects with `REFUSED` if another process claims one at the same time. */
 export async function claimEra(
   store: Pick<ObjectStore, 'put' | 'list'>,
   clusterId: ClusterId,
@@ -116,7 +120,7 @@ export async function claimEra(
   throw contested(clusterId)
 }
 
-/** False where somebody else claims that era, or a later one, at the same time. */
+/** Puts the claim. Returns false if another process claims that era, or a later one, at the same time. */
 async function isClaimed(
   store: Pick<ObjectStore, 'put' | 'list'>,
   clusterId: ClusterId,
@@ -134,7 +138,10 @@ const contested = (clusterId: ClusterId) =>
     `cluster ${topicIdText(clusterId as TopicId)} is being restored by another process; if that restore fails, start again`,
   )
 
-/** The newest snapshot with the log after it. `era` is claimed: whatever a leader has called stored is in the store by now. */
+/**
+ * Loads the newest snapshot and applies the log after it. `era` is already claimed, so everything that a leader has
+ * reported as stored is in the store by now.
+ */
 async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   const found = await listMetadata(io.store, clusterId)
   const { copy, key } = await newestCopy(io, clusterId, found)
@@ -142,7 +149,8 @@ async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   const log = await listLogAfter(io.store, clusterId, key)
   if (log.some(one => one.era >= era)) throw contested(clusterId)
   await replayLog(io, clusterId, state, log)
-  // Below that level a restore has always gone back to an older snapshot: nothing was promised about the newest.
+  // Below that feature level, a restore may fall back to an older snapshot, because the newest was never guaranteed to
+  // be durable.
   if (log.length === 0 && state.featureLevel < diskless) return { copy, key, state }
   const newest = found.copies.at(-1) as CopyKey
   const later = [...log, { ...newest, first: 0, last: newest.applied }].findLast(one => isAfter(one, state))
@@ -157,7 +165,10 @@ async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   return { copy, key, state }
 }
 
-/** Those that are damaged are passed over. One that a newer program wrote is not: what it says would be lost. */
+/**
+ * Returns the newest valid snapshot, and skips corrupt ones. One that a newer version wrote causes an error instead,
+ * because skipping it would lose its contents.
+ */
 async function newestCopy(
   { store, warn }: RestoreIo,
   clusterId: ClusterId,
@@ -177,22 +188,23 @@ async function newestCopy(
 
 export interface OwnDirectory {
   readonly identity: NodeIdentity
-  /** As far as its snapshot says; null where there is none yet. */
+  /** The state in the directory's metadata snapshot. Null if there is none yet. */
   readonly metadata: Metadata | null
 }
 
-/** Nodes of a cluster that are started together meet as often as that, at the very most. */
+/** The most attempts to claim an era. Nodes of a cluster that start together collide at most this often. */
 const claimsMax = 20
-/** After a claim that met another one: up to so long, by chance. */
+/** The maximum random delay after a claim has collided with another. */
 const apartMs = 200
 
 /**
- * Before a node goes on from its own directory though the store has a later life of its cluster: claims the next era, and raises the
- * node's incarnation, so that no name is given twice. The metadata follow when the node has registered (`engine/recovery/new-generation.ts`).
- * Null where there is nothing to take over: the flag may stay in a command.
+ * Takes over the store for a node that continues from its own data directory although the store has a later state of
+ * its cluster. Claims the next era, and raises the node's incarnation so that no object name is reused. The metadata is
+ * updated once the node has registered (`engine/recovery/new-generation.ts`). Returns null if there is nothing to take
+ * over, so the flag may stay on the command line.
  *
- * The nodes of a cluster do this side by side, and their files need not say who belongs to it. So whoever meets another claim makes a later one: the
- * last of them counts, and once the metadata are there the others know its disk.
+ * The nodes of a cluster do this concurrently, and their files may not list all members. So a node that meets another
+ * claim makes a later one. The last claim wins, and the other nodes recognize its disk once they have the metadata.
  */
 export async function takeOver(
   io: Pick<RestoreIo, 'store' | 'disk' | 'random'> & { readonly clock: Clock },
@@ -218,7 +230,8 @@ export async function takeOver(
   const standing = standingOf(found, own)
   if (standing.kind === 'sound') return null
   const newest = newestEra(found)
-  // Another node of this cluster has accepted the loss since this one found out that it is older, which is no restore elsewhere.
+  // Another node of this cluster has accepted the loss since this node found its directory stale. That newer era is not
+  // a restore by another cluster instance.
   const isAcceptedByPeer =
     identity.isOlder && found.claims.some(({ era }) => era === newest) && !isContested(found, newest, isOurs)
   const isRestored = newest > from && !(isAcceptedByPeer && may.leaveNewer)
@@ -226,7 +239,8 @@ export async function takeOver(
   let next = standing.kind === 'claimed' ? standing.era : newest + 1
   let saved = identity
   for (let claims = 0; ; ) {
-    // Before the claim: whoever has that begins with names of its own. Cut off here, it is still known for what it is.
+    // Save the new incarnation before the claim, so that the claim's owner always uses fresh object names. If the
+    // process ends here, the directory is still known to be stale.
     const isOlder = standing.kind === 'stopped' && standing.isOlder === true
     saved = await saveIdentity(io.disk, { ...saved, isOlder, attempted: incarnation + skippedBetween(from, next) })
     if (standing.kind === 'claimed' || (await isClaimed(io.store, clusterId, next, isOurs, diskId))) break
@@ -234,6 +248,6 @@ export async function takeOver(
     await sleep(io.clock, (apartMs * (io.random.bytes(1)[0] as number)) / 256)
     next = newestEra(await listMetadata(io.store, clusterId)) + 1
   }
-  // Cut off here, the node finds its claim when it looks into the store.
+  // If the process ends before this save, the node finds its own claim when it checks the store.
   return { era: next, identity: await saveIdentity(io.disk, { ...saved, isOlder: false, newLife: next }) }
 }

@@ -1,4 +1,4 @@
-/** What is said of compressed records that do not come out. */
+/** The errors for compressed records that cannot be decompressed. */
 import { TidelogError } from '../../base/errors.ts'
 import type { Codec } from '../../io/compute.ts'
 

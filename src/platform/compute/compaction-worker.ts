@@ -1,4 +1,7 @@
-/** The thread behind `compute.ts` for compaction. Rounds live here from their first job to their end, with the memory that they take. */
+/**
+ * The worker thread of `compute.ts` for compaction. Each round, with its memory, stays in this thread from its first
+ * job to its end.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { RoundStart } from '../../io/compaction.ts'
 import { Round, Sum } from '../../log/compaction/round-work.ts'
@@ -17,8 +20,8 @@ export type Job =
 type Methods = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>
 
 /**
- * A third of what others get of a processor that all want: producers go first, and compaction still comes on. Linux has priorities for
- * threads; elsewhere this would be that of the whole broker.
+ * On a contended CPU this thread gets a third of another thread's share, so producers come first and compaction still
+ * progresses. Only Linux has per-thread priorities; on other systems this would lower the whole broker's.
  */
 const niceness = 5
 if (process.platform === 'linux') lowerPriority(niceness)
@@ -45,5 +48,5 @@ function run(job: Job): unknown {
   }
 }
 
-// What is large lies in memory that both threads see.
+// Nothing is transferred, because large results are in shared memory.
 answerJobs(run, () => [])

@@ -1,13 +1,13 @@
 /**
- * Compresses the records of a batch, synchronously: for a worker thread. Of the forms that a codec has it takes the one that
- * every Kafka client reads.
+ * Compresses the records of a batch synchronously, for use in a worker thread. If a codec has several formats, it uses
+ * the one that every Kafka client can read.
  */
 import { constants, gzipSync, zstdCompressSync } from 'node:zlib'
 import { unreachable } from '../../base/invariant.ts'
 import type { Codec } from '../../io/compute.ts'
 import { nativeCodec } from './native-codecs.ts'
 
-/** Level -1 is the codec's own choice for gzip, and a fast one for zstd; null leaves both the choice. */
+/** Level -1 means the default level for gzip, but a fast level for zstd. Null selects the default for both. */
 export function compress(codec: Codec, level: number | null, bytes: Buffer): Buffer {
   switch (codec) {
     case 'none':
@@ -19,7 +19,7 @@ export function compress(codec: Codec, level: number | null, bytes: Buffer): Buf
     case 'snappy':
       return snapXerial(bytes)
     case 'lz4':
-      // Blocks that do not depend on each other: Java clients read no others.
+      // The frame's blocks are independent of each other, because Java clients cannot read dependent blocks.
       return nativeCodec('lz4').compressFrameSync(bytes)
     default:
       return unreachable(codec)
@@ -28,9 +28,9 @@ export function compress(codec: Codec, level: number | null, bytes: Buffer): Buf
 
 const zstdLevelDefault = 3
 
-/** The framing of xerial's library, without which Java clients read no snappy: magic, version, oldest compatible version. */
+/** The header of xerial's snappy framing, which Java clients require: magic, version, oldest compatible version. */
 export const xerialHeader = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0, 0, 0, 0, 1, 0, 0, 0, 1])
-/** Of what goes into one block; the size that Java's library writes. */
+/** The uncompressed size of one block, as Java's library writes it. */
 const xerialBlockBytes = 32 * 1024
 
 function snapXerial(bytes: Buffer): Buffer {

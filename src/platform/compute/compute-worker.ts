@@ -1,4 +1,7 @@
-/** The thread behind `compute.ts` for what somebody waits for: batches are compressed, decompressed and looked into. */
+/**
+ * The worker thread of `compute.ts` for work that a client is waiting for: it compresses, decompresses and inspects
+ * batches.
+ */
 import { ropeOf } from '../../base/rope.ts'
 import type { Codec, RecordTimes, StatedRecords } from '../../io/compute.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'

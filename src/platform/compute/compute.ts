@@ -1,6 +1,6 @@
 /**
- * Work off the event loop. One thread has what somebody waits for, in the order it comes; another has compaction, which takes long and can
- * wait; a third has the scans of records for the HTTP API.
+ * Runs CPU work off the event loop, in three threads. The first does the work that clients are waiting for, in order of
+ * arrival. The second runs compaction, which is slow and not urgent. The third scans records for the HTTP API.
  */
 import type { Rope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -73,7 +73,7 @@ export class NodeCompute implements Compute {
     return this.#prompt.do(job, [job.bytes.buffer as ArrayBuffer])
   }
 
-  /** Something that lives in the patient thread. */
+  /** Creates an object in the compaction thread, and returns a proxy for it. */
   #remote<T>(open: (of: number) => CompactionJob): Remote<T> {
     const thread = this.#patient
     const of = this.#nextWork++
@@ -83,7 +83,7 @@ export class NodeCompute implements Compute {
     opened.catch(() => {})
     const close = () => {
       thread.letGo()
-      // Nothing is left to close where that fails.
+      // If this fails, the thread has ended and nothing is left to close.
       send({ do: 'close', of }).catch(() => {})
     }
     const call =
@@ -98,7 +98,10 @@ export class NodeCompute implements Compute {
   }
 }
 
-/** Joined into memory of its own, which is then handed over instead of being copied by the message. */
+/**
+ * Concatenates the chunks into a new buffer, which is then transferred to the thread instead of being copied with the
+ * message.
+ */
 function joined({ chunks, length }: Rope): Uint8Array {
   const all = new Uint8Array(length)
   let at = 0

@@ -1,7 +1,7 @@
 /**
- * Decompresses the records of a batch with a cap on the output, synchronously: for a worker thread, or for input that is
- * known to be small. What would come out larger than the cap is refused before it is allocated, and input that no encoder
- * writes is refused as corrupt, whichever codec it is.
+ * Decompresses the records of a batch synchronously, with a limit on the output. For use in a worker thread, or on
+ * input that is known to be small. Output that would exceed the limit is refused before it is allocated. With every
+ * codec, input that no encoder could have written is refused as corrupt.
  */
 import { constants, gunzipSync, type ZlibOptions, type ZstdOptions, zstdDecompressSync } from 'node:zlib'
 import { unreachable } from '../../base/invariant.ts'
@@ -11,7 +11,7 @@ import { xerialHeader } from './compress.ts'
 import { nativeCodec } from './native-codecs.ts'
 import { zstdFrameAt } from './zstd-frame.ts'
 
-/** Throws `CORRUPT` for malformed input and `TOO_LARGE` where more than `bytesMax` would come out. */
+/** Throws `CORRUPT` for malformed input, and `TOO_LARGE` if the output would exceed `bytesMax`. */
 export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffer {
   switch (codec) {
     case 'none':
@@ -35,7 +35,10 @@ function gzipOptions(bytesMax: number): ZlibOptions {
   return { maxOutputLength: Math.max(bytesMax, 1) }
 }
 
-/** Node decodes the first frame only, and says nothing of others: programs that flush, or join what is compressed, write several. */
+/**
+ * Decodes frame by frame, because Node decodes only the first frame and silently ignores the rest. Programs that flush,
+ * or concatenate compressed data, write several frames.
+ */
 function unzstdFrames(bytes: Buffer, bytesMax: number): Buffer {
   const outputs: Buffer[] = []
   let outputBytes = 0
@@ -51,7 +54,10 @@ function unzstdFrames(bytes: Buffer, bytesMax: number): Buffer {
   return outputs.length === 1 ? (outputs[0] as Buffer) : Buffer.concat(outputs, outputBytes)
 }
 
-/** Every decoder is asked to take windows of 8 MiB (RFC 8878, 3.1.1.1.2); larger ones only where the output may be as large. */
+/**
+ * RFC 8878 (3.1.1.1.2) asks every decoder to accept windows of 8 MiB. Larger ones are accepted only if the output may
+ * be that large.
+ */
 const zstdWindowLogMin = 23
 const zstdWindowLogMax = 27
 
@@ -72,9 +78,9 @@ function inflate(codec: Codec, bytesMax: number, run: () => Buffer): Buffer {
   return output
 }
 
-// Snappy. Java clients write the framing of xerial's library, librdkafka and others a bare block.
+// Snappy. Java clients write xerial's framing; librdkafka and others write a bare block.
 
-/** The versions behind it may be others than ours. */
+/** Only the magic is compared, because the version fields after it may differ from ours. */
 const xerialMagic = xerialHeader.subarray(0, 8)
 
 function hasXerialHeader(bytes: Buffer): boolean {
@@ -124,8 +130,9 @@ function snappyOutputBytes(bytes: Buffer): number {
   throw corrupt('snappy', 'no length at its start')
 }
 
-// LZ4's frame format: https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md. The native decoder knows no cap, so the
-// output is measured first: its blocks are walked token by token, which reads a few bytes of each and copies nothing.
+// LZ4's frame format: https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md. The native decoder has no output
+// limit, so the output size is measured first. That walks the blocks token by token, which reads a few bytes of each
+// and copies nothing.
 
 const lz4Magic = 0x184d2204
 
@@ -134,14 +141,17 @@ function unlz4Frame(bytes: Buffer, bytesMax: number): Buffer {
   if (outputBytes > bytesMax) throw tooLarge('lz4', bytesMax)
   const { decompressFrameSync } = nativeCodec('lz4')
   try {
-    // Only the frame that was measured: the decoder goes on with another behind it.
+    // Pass only the frame that was measured, because the decoder would continue with a following frame.
     return decompressFrameSync(bytes.subarray(0, end))
   } catch (error) {
     throw corrupt('lz4', error)
   }
 }
 
-/** Where a frame ends and how much it decompresses to; any number above `bytesMax` once that is passed. */
+/**
+ * Returns where the frame ends and its decompressed size. Stops early, with some size above `bytesMax`, once that limit
+ * is exceeded.
+ */
 function measureLz4(bytes: Buffer, bytesMax: number): { outputBytes: number; end: number } {
   if (bytes.length < 7 || bytes.readUInt32LE(0) !== lz4Magic) throw corrupt('lz4', 'no frame header')
   const flags = bytes[4] as number

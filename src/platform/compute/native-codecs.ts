@@ -1,6 +1,6 @@
 /**
- * The codecs that Node does not have. Their packages bring compiled code in optional packages, one for each kind of machine, which
- * may be missing: after `--omit=optional`, or with a lock file that was made elsewhere. Then only these codecs do not work.
+ * Loads the codecs that Node lacks. Their compiled code comes in optional packages, one per platform, which may be
+ * missing after `--omit=optional` or with a lock file from another platform. Only these codecs fail then.
  */
 import { createRequire } from 'node:module'
 import { TidelogError } from '../../base/errors.ts'
@@ -15,7 +15,7 @@ interface Modules {
 
 const loaded = new Map<keyof Modules, unknown>()
 
-/** Throws `REFUSED` with what to do where the codec is missing. */
+/** Throws `REFUSED`, with advice for the operator, if the codec is not installed. */
 export function nativeCodec<Name extends keyof Modules>(codec: Name): Modules[Name] {
   if (!loaded.has(codec)) loaded.set(codec, load(codec))
   const found = loaded.get(codec)

@@ -1,6 +1,7 @@
 /**
- * Records as the lines of an export. JSON lines keep every byte, in the shape that `tidelog consume --output json` prints. CSV is for
- * spreadsheets, which evaluate or convert what looks like a formula, a number or a date: such text gets an apostrophe in front.
+ * Formats records as the lines of an export. JSON lines keep every byte, in the shape that `tidelog consume --output
+ * json` prints. CSV is for spreadsheets, which evaluate or convert text that resembles a formula, a number or a date;
+ * such text is prefixed with an apostrophe.
  */
 import { isUtf8 } from 'node:buffer'
 import type { ExportFormat, TransactionState, UnreadableBatch } from '../../io/record-scan.ts'
@@ -36,7 +37,10 @@ export function unreadableLine(target: LineTarget, batch: UnreadableBatch): stri
   return csvRow(target, batch, ['', '', '', '', `unreadable up to offset ${batch.end - 1}: ${batch.problem}`])
 }
 
-/** JSON needs six bytes for a control character. Beyond this size that would be too much memory. */
+/**
+ * JSON needs six bytes for a control character. A larger value that contains any is written as base64, because escaping
+ * could take too much memory.
+ */
 const escapedBytesMax = 1 << 20
 
 function jsonField(name: string, bytes: Buffer | null): Record<string, string | null> {
@@ -80,7 +84,7 @@ function textCell(text: string): string {
 }
 
 const truthValues = /^(?:true|false|wahr|falsch|vrai|faux|verdadero|verdadeiro|vero|falso|waar|onwaar)\s*$/i
-/** A word and then only what dates and amounts are made of, as in `MARCH1`, `Sep 5, 2026` or `EUR 5`. */
+/** A word followed only by the characters of dates and amounts, as in `MARCH1`, `Sep 5, 2026` or `EUR 5`. */
 const wordAndNumber = /^(\p{L}+)[\s$.,/-]*\d[\d\s.,/:-]*(?:[ap]m)?\s*$/iu
 const locales = ['en', 'de', 'fr', 'es', 'it', 'pt', 'nl', 'pl', 'sv', 'tr', 'ru']
 let convertedWords: ReadonlySet<string> | undefined

@@ -1,6 +1,6 @@
 /**
- * Runs the scans of `io/record-scan.ts`, synchronously, for a worker thread. One batch is decompressed at a time, and only selected
- * records become objects, so memory is bounded by the largest batch and the job's bounds.
+ * Runs the scans of `io/record-scan.ts` synchronously, for use in a worker thread. One batch is decompressed at a time,
+ * and only selected records become objects, so memory is bounded by the largest batch and the job's limits.
  */
 import { isUtf8 } from 'node:buffer'
 import { createContext, Script } from 'node:vm'
@@ -31,16 +31,19 @@ import { decompress } from './decompress.ts'
 import { recordLine, unreadableLine } from './record-lines.ts'
 import { type Finder, finderOf } from './record-search.ts'
 
-/** After this time a scan ends with the batch that it is in, so that the scans of other clients get their turn. */
+/** After this time a scan stops at the end of its current batch, so that the scans of other clients can run. */
 const sliceMs = 100
-/** Linear time is still minutes for a large pattern and a large value. */
+/** The time limit of a search. Even linear-time matching can take minutes for a large pattern and a large value. */
 const searchMsMaxDefault = 5_000
 const headersMax = 1 << 16
 
 const timed = new Script('work()')
-/** The last search, which the next job most likely has too: RE2 gets faster as it builds its states. */
+/** The last compiled search, which the next job probably uses too. RE2 gets faster as it builds up its states. */
 let compiled: { readonly key: string; readonly finder: Finder | string } | null = null
-/** The jobs of the same request for other partitions are in the queue already, and each would take as long. */
+/**
+ * The last search that timed out. The same request's jobs for other partitions are already queued and would each take
+ * as long, so they are refused at once.
+ */
 let tooSlow: (ScanRefused & { readonly key: string; readonly untilMs: number }) | null = null
 let timedContext: { work?: (() => Scanned) | null } | undefined
 
@@ -55,7 +58,7 @@ export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Sca
   timedContext ??= createContext({})
   timedContext.work = () => new Scan(job, finder).run()
   try {
-    // Nothing else can interrupt a match. The script is ours; the client's text is never evaluated.
+    // Only a script timeout can interrupt a match. The script is ours; the client's text is never evaluated.
     return timed.runInContext(timedContext, { timeout: searchMsMax }) as Scanned
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
@@ -147,7 +150,7 @@ class Scan {
     return true
   }
 
-  /** Where the selected records of a batch begin: at most `recordsMax`, the first in the order of the scan. */
+  /** Returns the positions of a batch's selected records: at most the first `recordsMax` in scan direction. */
   #select(header: BatchHeader, plain: Buffer): number[] {
     const { from, to, isBackward, filter, recordsMax } = this.#job
     const { sinceMs = Number.NEGATIVE_INFINITY } = filter
@@ -157,7 +160,8 @@ class Scan {
       this.#reachedMs = header.maxTimestamp
       return []
     }
-    // A header takes two bytes at least, so the reader's own bound is never reached; `headersMax` holds for each record.
+    // A record header takes at least two bytes, so the reader's own limit is never reached. `headersMax` applies to
+    // each record.
     const reader = new WireReader(ropeOf(plain), plain.length)
     let starts: number[] = []
     let [previous, isFirst] = [-1, true]
@@ -228,7 +232,7 @@ class Scan {
 
 const endOf = ({ baseOffset, lastOffsetDelta }: BatchHeader) => baseOffset + lastOffsetDelta + 1
 
-/** The key gets a quarter of what the value gets, and all headers together half. */
+/** The key gets a quarter of the value's byte limit, and all headers together get half. */
 function previewsOf(record: KafkaRecord, valueBytesMax: number) {
   const headers: RecordPreview['headers'][number][] = []
   let left = valueBytesMax / 2
@@ -236,7 +240,7 @@ function previewsOf(record: KafkaRecord, valueBytesMax: number) {
     if (key.length >= left) break
     const shown = previewOf(value, Math.min(left - key.length, valueBytesMax / 8))
     headers.push({ key, value: shown })
-    // The JSON around a header counts too, so that thousands of empty ones are cut.
+    // Count the JSON overhead of each header too, so that thousands of empty headers are also truncated.
     left -= key.length + Math.min(shown?.bytes ?? 0, valueBytesMax / 8) + 32
   }
   return {
@@ -252,7 +256,7 @@ function previewOf(whole: Buffer | null, bytesMax: number): BytesPreview | null 
   let end = Math.min(whole.length, Math.floor(bytesMax))
   const about = { bytes: whole.length, cut: end < whole.length }
   if (!isUtf8(whole)) return { base64: whole.toString('base64', 0, end), ...about }
-  // Not inside a character.
+  // Do not truncate in the middle of a UTF-8 character.
   while (((whole[end] ?? 0) & 0xc0) === 0x80) end--
   return { text: whole.toString('utf8', 0, end), ...about }
 }

@@ -1,6 +1,7 @@
 /**
- * Finds a text or a pattern in the bytes of records. A text becomes a `RegExp` of alternatives without repetition, which is matched
- * against the bytes as Latin-1; so it is also found inside binary values. Patterns are RE2's, which takes time linear in the value.
+ * Finds a text or a pattern in the bytes of records. A text becomes a `RegExp` of alternatives without repetition,
+ * which is matched against the bytes as Latin-1, so it is also found inside binary values. Patterns use RE2, whose time
+ * is linear in the size of the value.
  */
 import { compilePattern } from '../../base/pattern.ts'
 import type { Search, SearchMatch } from '../../io/record-scan.ts'
@@ -11,17 +12,20 @@ export interface Finder {
   /** False if no record in these decompressed bytes can match. */
   mayBeIn(records: Buffer): boolean
   isIn(field: Buffer): boolean
-  /** Of a field that has a match. */
+  /** The excerpt around the first match in a field that has one. */
   excerpt(field: Buffer): Excerpt
 }
 
 const instructionsMax = 10_000
-/** RE2 finds the place of a match far more slowly than the fact. */
+/**
+ * Matches in larger fields are not located, because RE2 finds a match's position far more slowly than whether there is
+ * one.
+ */
 const locatedBytesMax = 64 * 1024
 const [beforeChars, matchChars, afterChars] = [40, 200, 160]
 const unlocated: Excerpt = { before: '', text: '', after: '' }
 
-/** A string says why the search is not valid. */
+/** Returns an error message instead if the search is not valid. */
 export function finderOf(search: Search): Finder | string {
   return search.isPattern ? patternFinder(search) : textFinder(search)
 }
@@ -36,7 +40,7 @@ function textFinder({ text, matchesCase }: Search): Finder {
       const found = pattern.exec(field.toString('latin1'))
       if (found === null) return unlocated
       const [start, end] = [found.index, found.index + found[0].length]
-      // A character has four bytes at most, so what these cuts break is cut off again.
+      // A character has at most four bytes, so any character that these slices split is removed by `shortened`.
       const before = field.toString('utf8', Math.max(start - 4 * (beforeChars + 1), 0), start)
       return shortened(
         before,
@@ -47,11 +51,14 @@ function textFinder({ text, matchesCase }: Search): Finder {
   }
 }
 
-/** A character as UTF-8, and as the `\uXXXX` that many JSON writers put for all beyond ASCII. */
+/**
+ * A pattern for a character as UTF-8, and as the `\uXXXX` escape that many JSON writers use for non-ASCII characters.
+ */
 function spellingsOf(char: string, matchesCase: boolean): string {
   const cases = [...new Set(matchesCase ? [char] : [char, char.toLowerCase(), char.toUpperCase()])]
   if (char < '\x80') return `[${cases.map(bytesPattern).join('')}]`
-  // Only single characters: no alternative then begins another, and the match never backtracks far.
+  // Use only single-character case variants. No alternative is then a prefix of another, and the match never backtracks
+  // far.
   const single = cases.filter(one => Array.from(one).length === 1)
   return `(?:${single.flatMap(one => [bytesPattern(one), escapePattern(one)]).join('|')})`
 }
@@ -76,7 +83,8 @@ function patternFinder({ text, matchesCase }: Search): Finder | string {
       : `the pattern is not valid: ${compiled.syntaxError}`
   }
   const { pattern } = compiled
-  // Without anchors and word boundaries, what matches in a field also matches in its batch, and one long match is faster than many.
+  // Without anchors and word boundaries, a match in a field is also a match in its batch, and testing the whole batch
+  // once is faster than testing each field.
   const seesEdges = /[$^]|\\[AzbB]/.test(text)
   return {
     mayBeIn: records => seesEdges || pattern.test(records.toString()),

@@ -1,4 +1,4 @@
-/** What a thread does with the jobs that `worker-thread.ts` sends: one after the other, each answered by its number. */
+/** The worker's side of `worker-thread.ts`: runs the jobs one after the other, and responds to each with its id. */
 import { isMarkedAsUntransferable, parentPort, workerData } from 'node:worker_threads'
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -6,7 +6,7 @@ import { garbageCheck } from '../garbage.ts'
 
 export interface Numbered<Job> {
   readonly id: number
-  /** Null asks only whether the thread works. */
+  /** A null job is a probe that only checks whether the thread works. */
   readonly job: Job | null
 }
 
@@ -15,13 +15,15 @@ export type Answer =
   | { readonly id: number; readonly code: AnswerCode | null; readonly message: string }
 
 /**
- * What bytes can be the reason of, a codec that is not installed (`REFUSED`), or what a thread that died has taken with it (`OVERLOADED`);
- * anything else is a fault of the program.
+ * The expected errors: bad input bytes (`CORRUPT`, `TOO_LARGE`), a codec that is not installed (`REFUSED`), or state
+ * that was lost with a dead thread (`OVERLOADED`). Any other error is a bug.
  */
 type AnswerCode = (typeof answerCodes)[number]
 const answerCodes = ['CORRUPT', 'TOO_LARGE', 'REFUSED', 'OVERLOADED'] as const
 
-/** `memoryOf`: the large parts of a result, which nobody here looks at again. */
+/**
+ * `memoryOf` returns the large buffers of a result. This thread does not use them again, so they may be transferred.
+ */
 export function answerJobs<Job, Result>(
   run: (job: Job) => Result,
   memoryOf: (result: Result) => readonly Uint8Array[],
@@ -48,8 +50,8 @@ export function answerJobs<Job, Result>(
 }
 
 /**
- * Bytes that have their backing store to themselves change hands; the rest is copied with the message. Memory that a native
- * codec made is its own to free.
+ * Whether to transfer a buffer instead of copying it with the message. It is transferred if the bytes fill most of
+ * their backing store. Memory that a native codec allocated cannot be transferred, because the codec frees it.
  */
 function changesHands({ buffer, byteLength }: Uint8Array): boolean {
   return byteLength > 0 && byteLength * 2 > buffer.byteLength && !isMarkedAsUntransferable(buffer)

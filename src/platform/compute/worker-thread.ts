@@ -1,6 +1,6 @@
 /**
- * A thread that takes jobs and answers each, in the order they come. It starts with the first job, because most brokers never need it, and
- * ends when nobody had use for it for a while. Its other side: `worker-port.ts`.
+ * A worker thread that runs jobs in order of arrival and responds to each. It starts with the first job, because most
+ * brokers never need it, and ends after it has been idle for a while. The worker's side is `worker-port.ts`.
  */
 import { type Transferable, Worker } from 'node:worker_threads'
 import { asError, TidelogError } from '../../base/errors.ts'
@@ -10,9 +10,11 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import type { Answer, Numbered } from './worker-port.ts'
 
 const idleMsMax = 30_000
-/** After its death a thread is started again without a job, so that health learns whether it can run. */
+/**
+ * This long after a thread has died, it is restarted with an empty job, so that health checks learn whether it can run.
+ */
 const probeMs = 10_000
-/** The sources run as they are; in the package they are compiled. */
+/** In the repository the TypeScript sources run directly; in the package they are compiled. */
 const ending = import.meta.filename.endsWith('.ts') ? 'ts' : 'js'
 
 type ThreadName = 'compute' | 'compaction' | 'search'
@@ -23,7 +25,7 @@ interface Waiting {
 }
 
 export class WorkerThread {
-  /** Why the thread died, until another has answered. */
+  /** Why the thread died. Cleared when a new thread has responded. */
   failure: string | null = null
   readonly #clock: Clock
   readonly #name: ThreadName
@@ -40,7 +42,7 @@ export class WorkerThread {
     this.#name = name
   }
 
-  /** `transfer`: memory of the job that changes hands instead of being copied. */
+  /** `transfer` lists buffers of the job that are transferred instead of copied. */
   do(job: object | null, transfer: readonly Transferable[] = []): Promise<unknown> {
     if (this.#closed) return Promise.reject(this.#closing())
     return new Promise((resolve, reject) => {
@@ -51,7 +53,7 @@ export class WorkerThread {
     })
   }
 
-  /** It does not end for want of jobs until as many have let go. */
+  /** Keeps the thread from ending when idle, until a matching `letGo`. */
   hold(): void {
     this.#users++
     this.#idleTimer?.cancel()
@@ -76,7 +78,10 @@ export class WorkerThread {
     return new TidelogError('CLOSED', `${this.#name}: the node is closing`)
   }
 
-  /** Null where the system gives no thread, as at a container's limit of processes. */
+  /**
+   * Returns the worker, and starts it if needed. Returns null if the system refuses a new thread, as at a container's
+   * process limit.
+   */
   #running(): Worker | null {
     if (this.#worker !== null) return this.#worker
     const file = new URL(`./${this.#name}-worker.${ending}`, import.meta.url)
@@ -105,7 +110,7 @@ export class WorkerThread {
     else waiting.reject(new InvariantViolation(`the ${this.#name} worker failed: ${answer.message}`))
   }
 
-  /** A thread that died (out of memory, for one) fails the jobs it had; the next job starts another. */
+  /** When a thread dies (out of memory, for example), its pending jobs fail. The next job starts a new thread. */
   #lose(cause: unknown): void {
     this.#worker = null
     this.failure = `the ${this.#name} thread has died: ${asError(cause).message}`

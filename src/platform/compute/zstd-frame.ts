@@ -1,4 +1,4 @@
-/** Where a frame of Zstandard ends (RFC 8878, 3.1), which its decoder in Node does not tell. */
+/** Finds the end of a Zstandard frame (RFC 8878, 3.1), which Node's decoder does not report. */
 import { isSkippableFrame, zstdMagic } from '../../wire/codec-start.ts'
 import { corrupt } from './codec-errors.ts'
 
@@ -6,11 +6,11 @@ export interface ZstdFrame {
   readonly bytes: Buffer
   /** Where the next one begins. */
   readonly end: number
-  /** It has something else than content. */
+  /** True for a skippable frame, which holds no compressed content. */
   readonly isSkippable: boolean
 }
 
-/** Throws `CORRUPT` where there is no whole frame. */
+/** Throws `CORRUPT` if there is no complete frame at `at`. */
 export function zstdFrameAt(bytes: Buffer, at: number): ZstdFrame {
   const left = bytes.length - at
   const magic = left < 8 ? 0 : bytes.readUInt32LE(at)
@@ -23,14 +23,14 @@ export function zstdFrameAt(bytes: Buffer, at: number): ZstdFrame {
 
 const dictionaryIdBytes = [0, 1, 2, 4] as const
 const contentSizeBytes = [0, 2, 4, 8] as const
-/** A block of this type has one byte, however long it becomes. */
+/** An RLE block stores one byte, whatever its decompressed size. */
 const repeated = 1
 
 function endOfBlocks(bytes: Buffer, frameAt: number): number {
   const descriptor = bytes[frameAt + 4] as number
   const isSingleSegment = (descriptor & 0x20) !== 0
   const sizeBytes = contentSizeBytes[descriptor >>> 6] as number
-  // One segment has no window, and its size is always there.
+  // A single-segment frame has no window descriptor, and always has a content size field.
   const fieldBytes = isSingleSegment ? Math.max(sizeBytes, 1) : 1 + sizeBytes
   let at = frameAt + 5 + fieldBytes + (dictionaryIdBytes[descriptor & 3] as number)
   for (let isLast = false; !isLast; ) {

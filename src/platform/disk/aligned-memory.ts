@@ -1,9 +1,10 @@
 /**
- * Memory that begins at a page, which the kernel wants for what goes past the page cache. What WebAssembly calls a memory does; V8 reserves
- * gigabytes of address space around each and uses none of them, so there are few, and they are used again.
+ * Allocates page-aligned memory, which the kernel requires for I/O that bypasses the page cache. A WebAssembly memory
+ * is page-aligned. V8 reserves gigabytes of unused address space around each one, so there are only a few, and they are
+ * reused.
  */
 
-/** Node has it; the types of Node leave it to those of browsers. */
+/** Node has this global, but only the browser type definitions declare it. */
 declare const WebAssembly: {
   readonly Memory: new (pages: {
     readonly initial: number
@@ -13,13 +14,13 @@ declare const WebAssembly: {
 }
 
 const wasmPageBytes = 64 * 1024
-/** Of each that is lent. */
+/** The size of each buffer from `takeMemory`. */
 export const lentBytes = 4 << 20
-/** Kept for the next: there are as many at work as libuv has threads. */
+/** Idle buffers that are kept for reuse. As many can be in use at once as libuv has threads. */
 const idleMax = 4
 const idle: Buffer[] = []
 
-/** Null where the address space is bounded. `shared`: other threads see it. */
+/** Returns null if the address space is limited. With `shared`, other threads can access the memory. */
 export function alignedMemory(bytes: number, { shared = false } = {}): Buffer | null {
   const pages = Math.ceil(bytes / wasmPageBytes)
   try {
@@ -29,7 +30,7 @@ export function alignedMemory(bytes: number, { shared = false } = {}): Buffer | 
   }
 }
 
-/** `lentBytes` of it, with anything in them. */
+/** Returns `lentBytes` of aligned memory with arbitrary contents. */
 export function takeMemory(): Buffer | null {
   return idle.pop() ?? alignedMemory(lentBytes)
 }

@@ -1,10 +1,11 @@
 /**
- * Long writes to files go past the page cache (O_DIRECT, Linux) while nobody reads any: consumers that keep up find all in the log cache,
- * and a copy in fresh pages costs as much as a third of producing. Once somebody reads files, they are written through the page cache
- * again, where a consumer that lags finds what comes next.
+ * Long file writes bypass the page cache (O_DIRECT, Linux) while no consumer reads from files. Consumers that keep up
+ * find everything in the log cache, and copying into fresh pages takes up to a third of the cost of producing. Once
+ * files are being read, they are written through the page cache again, so that a lagging consumer finds the next
+ * records there.
  *
- * Only whole blocks of the file system can go that way; what lies before and behind them is written in the ordinary way. A sync of the file
- * covers both.
+ * Only whole file system blocks can bypass the cache. The bytes before and after them are written normally, and a sync
+ * of the file covers both.
  */
 import * as fs from 'node:fs'
 import { systemCode } from '../../base/errors.ts'
@@ -13,16 +14,19 @@ import { writeAligned } from './direct-writes.ts'
 import type { FileCalls } from './file-calls.ts'
 
 /**
- * Shorter writes are not worth it. Runs are as long only while megabytes are produced each second: then the time of
- * the processor counts more than a later reader's.
+ * Shorter writes are not worth it. Flushes are this long only while megabytes are produced each second, and then CPU
+ * time matters more than the speed of a later read.
  */
 export const bulkBytesMin = 512 << 10
-/** Of the file systems below. */
+/** The block size of the file systems in `knownTypes`. */
 const blockBytes = 4096
-/** ext4 and XFS, by the numbers of statfs(2). Others may not show at once to readers of the cache what went past it. */
+/**
+ * ext4 and XFS, by their statfs(2) magic numbers. On other file systems, cached reads may not see direct writes at
+ * once.
+ */
 const knownTypes: ReadonlySet<number> = new Set([0xef53, 0x58465342])
 
-/** Whether the file lies where that can be done. */
+/** Whether the file is on a file system that supports these direct writes. */
 export function takesBulk(fd: number): Promise<boolean> {
   if (process.platform !== 'linux' || fs.constants.O_DIRECT === undefined) return Promise.resolve(false)
   return new Promise(resolve => {
@@ -30,13 +34,16 @@ export function takesBulk(fd: number): Promise<boolean> {
   })
 }
 
-/** The part of `[position, position + bytes)` that is whole blocks. */
+/** The part of `[position, position + bytes)` that consists of whole blocks. */
 export function wholeBlocks(position: number, bytes: number): { readonly from: number; readonly to: number } {
   const from = Math.ceil(position / blockBytes) * blockBytes
   return { from, to: Math.max(Math.floor((position + bytes) / blockBytes) * blockBytes, from) }
 }
 
-/** Writes whole blocks past the cache. False where the system refuses to: then nothing is known of them, and all are to be written. */
+/**
+ * Writes whole blocks past the page cache. Returns false if the system refuses. The blocks' state is then unknown, and
+ * the caller must write all of them normally.
+ */
 export async function writeBulk(
   calls: FileCalls,
   fd: number,
@@ -82,7 +89,9 @@ async function writeThrough(
   if (held > 0) await writeAligned(calls, fd, memory.subarray(0, held), at, blockBytes)
 }
 
-/** For one write: a descriptor that stays open for each file would take many. */
+/**
+ * Opens an O_DIRECT descriptor for just one write, because keeping a second one open for each file would use too many.
+ */
 function openAnew(fd: number): Promise<number | null> {
   return new Promise(resolve => {
     fs.open(`/proc/self/fd/${fd}`, fs.constants.O_RDWR | fs.constants.O_DIRECT, (error, direct) =>

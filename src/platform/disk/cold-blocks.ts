@@ -1,9 +1,10 @@
 /**
- * Reads of what went past the page cache when it was written, past it, too, and ahead of the reader. The first who reads it takes no pages
- * so; for a second one it is read in the ordinary way, and stays in the cache for all who follow.
+ * Reads cold data, which bypassed the page cache when it was written. The first reader bypasses the cache too, with
+ * read-ahead, and so uses no cache pages. A second reader reads normally, and the data then stays in the page cache for
+ * all later readers.
  *
- * Bound: `blocksMax` blocks for the whole process. A block is a file's until its reader has gone on, or has not come for `idleMsMax`.
- * When all are in use, files are read in the ordinary way.
+ * Limit: `blocksMax` blocks for the whole process. A block belongs to a file until its reader has moved on, or has been
+ * idle for `idleMsMax`. When all blocks are in use, files are read normally.
  */
 
 import { invariant } from '../../base/invariant.ts'
@@ -15,30 +16,32 @@ import type { FileCalls } from './file-calls.ts'
 
 const blockBytes = 1 << 20
 const blocksMax = 32
-/** Of each file, so that the disk is at work while a consumer is. */
+/** Blocks read ahead per file, so that the disk works while the consumer is busy. */
 const aheadBlocks = 2
 const idleMsMax = 1000
 
 interface Block {
   readonly memory: Buffer
-  /** Null while it is free. */
+  /** The file that owns the block. Null while it is free. */
   holder: ColdBlocks | null
   index: number
-  /** Whether the file had all of it. */
+  /** Resolves to whether the whole block was read. */
   loading: Promise<boolean>
-  /** Those who copy from it, and who fills it. */
+  /** The number of reads that are copying from the block or filling it. */
   users: number
   usedAtMs: number
 }
 
-/** Made at the first read; none where there is no such memory. */
+/** Allocated at the first read. Empty if no aligned memory is available. */
 let blocks: readonly Block[] | null = null
 
-/** What of a file is cold: written past the page cache through this descriptor, and not read since. */
+/**
+ * Tracks the cold blocks of one file: those written past the page cache through this descriptor, and not read since.
+ */
 export class ColdBlocks {
   readonly #calls: () => FileCalls
   readonly #fd: number
-  /** Numbers of blocks. */
+  /** The indexes of the cold blocks. */
   readonly #cold = new Set<number>()
   readonly #held = new Map<number, Block>()
   readonly #loading = new Set<Promise<unknown>>()
@@ -48,23 +51,23 @@ export class ColdBlocks {
     this.#fd = fd
   }
 
-  /** `[from, to)` went past the cache. A block counts once its end has. */
+  /** Records that `[from, to)` was written past the page cache. A block counts as cold once its end is written. */
   note(from: number, to: number): void {
     for (let i = Math.floor(from / blockBytes); (i + 1) * blockBytes <= to; i++) this.#cold.add(i)
   }
 
-  /** What lies from `position` on changes. */
+  /** Called when the file's contents from `position` on change. */
   forgetFrom(position: number): void {
     const first = Math.floor(position / blockBytes)
     for (const index of this.#cold) if (index >= first) this.#forget(index)
   }
 
-  /** Fills the target; false where that is not cold, or cannot be read so. */
+  /** Fills `target` from cold blocks. Returns false if the range is not cold or cannot be read this way. */
   async read(target: Buffer, position: number): Promise<boolean> {
     if (this.#cold.size === 0 || target.length === 0) return false
     const first = Math.floor(position / blockBytes)
     const last = Math.floor((position + target.length - 1) / blockBytes)
-    // The reader has gone on. It may begin anew in the block that its last read ended in.
+    // Release the blocks that the reader has passed. Its next read may start in the block in which the last one ended.
     for (const index of this.#held.keys()) if (index < first) this.#forget(index)
     const wanted: Block[] = []
     for (let index = first; index <= last; index++) {
@@ -87,7 +90,7 @@ export class ColdBlocks {
     }
   }
 
-  /** Before the descriptor is closed: its number may soon be another file's. */
+  /** Must finish before the descriptor is closed, because its number may soon refer to another file. */
   async close(): Promise<void> {
     this.forgetFrom(0)
     await Promise.all(this.#loading)
@@ -114,7 +117,7 @@ export class ColdBlocks {
       const isWhole = count === blockBytes
       block.users--
       this.#loading.delete(loading)
-      // The ordinary way says what is wrong there.
+      // Fall back to a normal read, which reports the error.
       if (!isWhole) this.#forget(index)
       return isWhole
     })
@@ -129,7 +132,7 @@ export class ColdBlocks {
     if (block !== undefined) this.release(block)
   }
 
-  /** For other files: they need a block that this one has left. Who copies from it, or fills it, still does. */
+  /** Frees a block for another file. Reads that are still copying from it or filling it continue. */
   release(block: Block): void {
     this.#held.delete(block.index)
     block.holder = null

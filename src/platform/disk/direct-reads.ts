@@ -1,10 +1,14 @@
-/** Reads that go past the page cache (O_DIRECT, Linux): they take no fresh pages, and put out nothing that consumers will want. */
+/**
+ * Reads that bypass the page cache (O_DIRECT, Linux). They allocate no fresh pages, and evict nothing that consumers
+ * will need.
+ */
 import * as fs from 'node:fs'
 import type { FileCalls } from './file-calls.ts'
 
 /**
- * The count of one call; null where the system refuses it, for whatever reason: the ordinary way says what is wrong. The file is opened anew for it, as a
- * descriptor that stays open for each file would take many.
+ * Makes one direct read, and returns its byte count. Returns null if the system refuses it for any reason; a normal
+ * read then reports the error. The file is reopened for each call, because keeping a second descriptor open for each
+ * file would use too many.
  */
 export function readDirect(calls: FileCalls, fd: number, memory: Buffer, position: number): Promise<number | null> {
   return new Promise(resolve => {

@@ -1,18 +1,22 @@
 /**
- * Writes of the journal that go past the page cache (O_DIRECT, Linux). Nobody reads the journal while it is written: in the cache its bytes would only
- * take memory from files that are read, and copying them into fresh pages was a third of what producing cost.
+ * Journal writes that bypass the page cache (O_DIRECT, Linux). The journal is not read while it is being written, so in
+ * the cache it would only take memory from files that are read. Copying it into fresh pages would also be a third of
+ * the cost of producing.
  *
- * The kernel wants memory, position and length aligned: what is to be written is gathered in such memory first. Where any of that is not
- * to be had, files are written in the ordinary way.
+ * The kernel requires aligned memory, position and length, so the bytes are first gathered in aligned memory. If any of
+ * that is unavailable, files are written normally.
  */
 import * as fs from 'node:fs'
 import { giveMemory, lentBytes, takeMemory } from './aligned-memory.ts'
 import { type FileCalls, lengthOf } from './file-calls.ts'
 
 const { O_RDWR, O_DIRECT, O_DSYNC } = fs.constants
-/** Of most drives. One that wants more refuses the read that tries it. */
+/** The sector size of most drives. A drive that needs more alignment fails the probing read in `openDirect`. */
 const alignedBytes = 512
-/** A descriptor whose writes go past the cache, and return when they are on stable storage; null where the file takes none. */
+/**
+ * Opens a descriptor whose writes bypass the page cache and return once they are on stable storage. Returns null if the
+ * file does not support that.
+ */
 export async function openDirect(path: string): Promise<number | null> {
   if (O_DIRECT === undefined || O_DSYNC === undefined) return null
   const memory = takeMemory()
@@ -20,7 +24,7 @@ export async function openDirect(path: string): Promise<number | null> {
   const fd = await new Promise<number | null>(resolve => {
     fs.open(path, O_RDWR | O_DIRECT | O_DSYNC, (error, fd) => resolve(error === null ? fd : null))
   })
-  // A read changes nothing. The caller has to expect that a write is refused all the same.
+  // Probe with a read, which changes nothing. The caller must still expect that a write is refused.
   const isGood =
     fd !== null &&
     (await new Promise<boolean>(resolve => {
@@ -32,13 +36,16 @@ export async function openDirect(path: string): Promise<number | null> {
   return null
 }
 
-/** Whether such a descriptor takes them. */
+/** Whether the chunks and position meet the requirements of a direct write. */
 export function isAligned(chunks: readonly Buffer[], position: number): boolean {
   const bytes = lengthOf(chunks)
   return position % alignedBytes === 0 && bytes % alignedBytes === 0 && bytes <= lentBytes
 }
 
-/** Of what is aligned. The chunks are copied before this returns. False: there is no memory for it now, and nothing is written. */
+/**
+ * Writes chunks for which `isAligned` is true. They are copied before this returns. Resolves to false, and writes
+ * nothing, if no aligned memory is available now.
+ */
 export async function writeDirect(
   calls: FileCalls,
   fd: number,
@@ -59,7 +66,7 @@ export async function writeDirect(
   }
 }
 
-/** A short write may end anywhere; the next one has to begin at a multiple of `unitBytes`. */
+/** Writes all of `bytes`. A short write may end anywhere, but the next one must begin at a multiple of `unitBytes`. */
 export async function writeAligned(
   calls: FileCalls,
   fd: number,

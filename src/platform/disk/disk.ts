@@ -1,4 +1,4 @@
-/** A folder of the machine's file system as a `Disk`. */
+/** The production `Disk`: a folder of the machine's file system. */
 
 import * as fs from 'node:fs'
 import { join, resolve as resolvePath } from 'node:path'
@@ -18,19 +18,20 @@ import { OneATurn } from './one-a-turn.ts'
 import { noteSyncedWrite } from './single-records.ts'
 import { removeSlowly } from './slow-removal.ts'
 
-/** Consumers read so much at once, or more. */
+/** A read of at least this size is assumed to come from a consumer. */
 const longReadBytesMin = 64 * 1024
-/** What is as long takes a while to be checked and sent, so it is handed out one at a time. */
+/** A read of this size takes a while to verify and send, so such results are handed out one at a time. */
 const turnBytesMin = 512 * 1024
 const longReads = new OneATurn()
 /**
- * While somebody waits for the disk nobody reads more at once, but for blocks of a megabyte that went past the page cache: the journal's writes need
- * one of the few threads that readers have, and the drive stores nothing while it reads. Four who read 4 MiB each held them up for 10 to 35 ms.
+ * The largest read while producers are waiting for the disk, except for the 1 MiB blocks of cold data. The journal's
+ * writes need one of the few threads that readers also use, and the drive persists nothing while it reads. Four readers
+ * of 4 MiB each were measured to delay those writes by 10 to 35 ms.
  */
 const readPieceBytes = 256 * 1024
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_DSYNC } = fs.constants
-/** Elsewhere a write to such a descriptor leaves the bytes in the drive's own cache, or there is none. */
+/** On other systems, O_DSYNC either does not exist or leaves the bytes in the drive's own cache. */
 const writesSynced = process.platform === 'linux' && O_DSYNC !== undefined
 const openFlags: Readonly<Record<OpenMode, number>> = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT }
 
@@ -38,19 +39,22 @@ const alreadyGone: ReadonlySet<string | undefined> = new Set(['ENOENT'])
 const goneOrInUse: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTEMPTY', 'EEXIST'])
 
 export interface NodeDiskOptions {
-  /** Folders cannot be synced here; told once, with what the system said. */
+  /** Called once, with the system's error message, if this file system cannot sync folders. */
   readonly onUnsyncedFolders?: (why: string) => void
-  /** Writes cannot go past the page cache here (Linux); told once. */
+  /** Called once if writes cannot bypass the page cache on this file system (Linux). */
   readonly onCachedWrites?: () => void
-  /** How long after the last long read nobody counts as a reader of files (`bulk-writes.ts`). */
+  /** For how long after the last long read the files still count as being read (`bulk-writes.ts`). */
   readonly readersGoneMs?: number
-  /** Left out where no files are lent. */
+  /** Absent if sendfile is not used. */
   readonly lent?: LentFiles | null
-  /** Asked for each call, as a ring may come while files are open. By threads where it is left out. */
+  /**
+   * Called for each operation, because io_uring may become available while files are open. Defaults to libuv's thread
+   * pool.
+   */
   readonly calls?: () => FileCalls
 }
 
-/** The disk whose paths are relative to `root`, a folder that exists. */
+/** Creates a disk whose paths are relative to `root`, which must be an existing folder. */
 export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
   const { readersGoneMs = 10_000, lent = null, calls = () => threadCalls } = options
   const readers = new Lately(readersGoneMs)
@@ -85,11 +89,13 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
     makeDirectory: path => settled(done => fs.mkdir(at(path), { recursive: true }, error => done(error))),
     rename: (from, to) => settled(done => fs.rename(at(from), at(to), done)),
     remove: path => {
-      // The flusher waits until files of the journal and tables of checkpoints are gone, and producers for the flusher.
+      // Removals outside the topics folder are urgent: the flusher waits for journal files and checkpoint tables to be
+      // removed, and producers wait for the flusher.
       const removal = {
         isWaitedFor: () => waiters.areAny,
         isUrgent: !path.startsWith(`${topicsFolder}/`),
-        // Also where this process lends nothing: clients may have yet to read what the last one sent them.
+        // This applies even if this process does not use sendfile, because clients may not yet have read what the
+        // previous process sent them.
         cutBytes,
         untilBack: (inode: number) => lent?.untilBack(inode) ?? null,
       }
@@ -114,12 +120,12 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
   }
 }
 
-/** What the files of a disk have in common. */
+/** State shared by all files of a disk. */
 interface Shared {
   readonly calls: () => FileCalls
-  /** Of files: a consumer that lags, or a copy to the object store. */
+  /** Whether files have been read recently, by a lagging consumer or for an upload to the object store. */
   readonly readers: Lately
-  /** For the disk: the journal writes with a sync. */
+  /** Whether producers are waiting for the disk, which means that the journal has made a synced write recently. */
   readonly waiters: Lately
   readonly lent: LentFiles | null
   readonly onCached: () => void
@@ -128,7 +134,7 @@ interface Shared {
 class NodeFile implements DiskFile {
   readonly #path: string
   readonly #fd: number
-  /** Another descriptor of the file, whose writes return when they are on stable storage; null where there is none. */
+  /** A second descriptor of the file, whose writes return once they are on stable storage. Null if there is none. */
   #synced: Promise<Synced | null> | null = null
   #refusesDirect = false
   #takesBulk: Promise<boolean> | null = null
@@ -170,7 +176,8 @@ class NodeFile implements DiskFile {
     this.#takesBulk ??= takesBulk(this.#openDescriptor())
     const count =
       ((await this.#takesBulk) && (await readDirect(this.#calls(), this.#openDescriptor(), target, position))) || 0
-    // Nearly always there is no more: the file has ended.
+    // Read the remainder normally. There is nearly always none, because a short direct read means that the file has
+    // ended.
     return (
       count +
       (await readAll(this.#calls(), this.#openDescriptor(), target.subarray(count), position + count, this.#waiters))
@@ -201,7 +208,7 @@ class NodeFile implements DiskFile {
     if (writesSynced) this.#synced ??= openSynced(this.#path, this.#onCached)
     const synced = await this.#synced
     if (synced?.isDirect === true && (await this.#writeDirect(synced.fd, chunks, position))) return
-    // Of several calls each would wait for the disk.
+    // Use O_DSYNC only if one system call is enough, because each of several calls would wait for the disk.
     if (synced?.isDirect === false && chunks.length <= chunksPerWriteMax)
       return writeAll(this.#calls(), synced.fd, chunks, position)
     if (chunks.length > 0 && chunks.length <= chunksPerWriteMax && bytes < bulkBytesMin) {
@@ -212,13 +219,13 @@ class NodeFile implements DiskFile {
     return this.sync()
   }
 
-  /** False where all of it is still to be written. */
+  /** Returns false if the caller must still write all chunks in another way. */
   async #writeDirect(fd: number, chunks: readonly Buffer[], position: number): Promise<boolean> {
     if (this.#refusesDirect || !isAligned(chunks, position)) return false
     try {
       return await writeDirect(this.#calls(), fd, chunks, position)
     } catch (error) {
-      // A direct read has worked, yet a write may be refused: Deno copies it into memory that is not aligned.
+      // A write may be refused although the probing read worked: Deno copies the bytes into unaligned memory.
       if (systemCode(error) !== 'EINVAL') throw error
       this.#refusesDirect = true
       this.#onCached()
@@ -251,7 +258,7 @@ class NodeFile implements DiskFile {
     if (synced !== null) await settled(done => fs.close(synced.fd, done))
     const close = () => settled(done => fs.close(fd, done))
     if (this.#borrowers === 0) return close()
-    // Nothing was written that a close could fail with: who writes syncs.
+    // A close error can be ignored, because writers sync their own data.
     this.#onGivenBack = () => void close().catch(() => undefined)
   }
 
@@ -277,7 +284,7 @@ class NodeFile implements DiskFile {
     }
   }
 
-  /** In pieces while somebody waits for the disk, as reads are. */
+  /** Sends in pieces while producers are waiting for the disk, as reads do. */
   async #send(
     send: SendFile,
     socket: () => number | null,
@@ -300,7 +307,7 @@ class NodeFile implements DiskFile {
     return done
   }
 
-  /** A descriptor's number is given out again once it is closed: a late call would reach somebody else's file. */
+  /** Descriptor numbers are reused after a close, so a late call would reach a different file. */
   #openDescriptor(): number {
     invariant(!this.#closed, 'a closed file is not used')
     return this.#fd
@@ -315,11 +322,14 @@ function inodeOf(fd: number): Promise<number> {
 
 interface Synced {
   readonly fd: number
-  /** Past the page cache. */
+  /** True if its writes bypass the page cache. */
   readonly isDirect: boolean
 }
 
-/** Null where the file cannot be opened once more, for which there may be no descriptor left: then it takes two calls. */
+/**
+ * Returns null if the file cannot be opened again, as when no descriptors are left. A synced write then takes two
+ * system calls.
+ */
 async function openSynced(path: string, onCached: () => void): Promise<Synced | null> {
   const direct = await openDirect(path)
   if (direct !== null) return { fd: direct, isDirect: true }
@@ -329,7 +339,7 @@ async function openSynced(path: string, onCached: () => void): Promise<Synced | 
   })
 }
 
-/** As much as the file has of it; in pieces while somebody waits. */
+/** Reads until `target` is full or the file ends. Reads in pieces while producers are waiting for the disk. */
 async function readAll(
   calls: FileCalls,
   fd: number,
@@ -360,7 +370,7 @@ async function writeAll(calls: FileCalls, fd: number, chunks: readonly Buffer[],
   }
 }
 
-/** The bytes `[from, to)` of all chunks in order. */
+/** The bytes `[from, to)` of the concatenated chunks. */
 function stretchOf(chunks: readonly Buffer[], from: number, to: number): Buffer[] {
   const found: Buffer[] = []
   let at = 0
@@ -372,7 +382,10 @@ function stretchOf(chunks: readonly Buffer[], from: number, to: number): Buffer[
   return found
 }
 
-/** What is left to write after `count` bytes went out; a short write may end inside a chunk. Empty chunks go with the rest. */
+/**
+ * Returns what is left to write after `count` bytes were written. A short write may end inside a chunk. Empty chunks at
+ * that point are dropped.
+ */
 function afterWritten(chunks: readonly Buffer[], count: number): readonly Buffer[] {
   let left = count
   for (let i = 0; i < chunks.length; i++) {
@@ -383,12 +396,13 @@ function afterWritten(chunks: readonly Buffer[], count: number): readonly Buffer
   return []
 }
 
-/** FUSE and virtiofs, by the number that statfs(2) has for them. */
+/** The statfs(2) magic number of FUSE and virtiofs. */
 const fuseType = 0x65735546
 
 /**
- * Blocks are counted in `frsize`; `bsize` is what the file system likes to transfer at once, and on virtiofs 256 times as much.
- * Where Node does not tell `frsize`, only these leave a doubt: nearly all count in pages, and too little is the safe side.
+ * Blocks are counted in units of `frsize`. `bsize` is the preferred transfer size, which on virtiofs is 256 times as
+ * large. If Node does not report `frsize`, only FUSE and virtiofs are in doubt. They are assumed to count in pages, as
+ * nearly all do, and underestimating is the safe side.
  */
 export function spaceOf(path: string, stats: fs.StatsFs): DiskSpace {
   const { type, bsize, blocks, bavail } = stats

@@ -1,24 +1,36 @@
-/** The calls of the system that move the bytes of files, one at a time: by libuv's threads here, or through io_uring (`platform/native/io-ring.ts`). */
+/**
+ * The individual system calls that read, write and sync files. This file makes them through libuv's thread pool;
+ * `platform/native/io-ring.ts` makes them through io_uring.
+ */
 import * as fs from 'node:fs'
 
-/** What one `writev` takes at most (Linux's and macOS's IOV_MAX). */
+/** The most chunks that one `writev` accepts (IOV_MAX on Linux and macOS). */
 export const chunksPerWriteMax = 1024
 
-/** Each resolves to the count of its call, which may be short. What is handed in stays as it is until then. */
+/**
+ * Reads and writes resolve to the byte count of one system call, which may be short. The caller must leave the buffers
+ * untouched until then.
+ */
 export interface FileCalls {
   read(fd: number, target: Buffer, position: number): Promise<number>
-  /** Of one chunk at least. */
+  /** `chunks` must not be empty. */
   write(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
-  /** fdatasync writes the size, too, where it changed (fdatasync(2)); on macOS libuv asks for a full flush of the drive. */
+  /**
+   * Uses fdatasync, which also persists a changed file size (fdatasync(2)). On macOS, libuv requests a full flush of
+   * the drive.
+   */
   sync(fd: number): Promise<void>
-  /** A write, and a sync behind it unless that was short. */
+  /** A write followed by a sync. The sync is skipped if the write was short. */
   writeAndSync(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
-  /** Memory that begins at a page and is cheaper to write out of than any other; null where there is none for so many bytes now. */
+  /**
+   * Lends page-aligned memory from which writes are cheaper than from any other. Returns null if none of that size is
+   * available now.
+   */
   lend(bytes: number): Buffer | null
   giveBack(memory: Buffer): void
 }
 
-/** On the callback API of `node:fs`, which costs a third less per call than file handles. */
+/** Uses the callback API of `node:fs`, which costs a third less per call than file handles. */
 export const threadCalls: FileCalls = {
   read: (fd, target, position) =>
     new Promise((resolve, reject) => {

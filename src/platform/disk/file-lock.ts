@@ -1,10 +1,12 @@
 /**
- * A lock on a file that the kernel keeps for this process and frees with it, however it ends: POSIX record locks, LockFileEx on
- * Windows. They are of the file, whatever namespaces a process lives in, and most network file systems keep them for all machines.
+ * A file lock that the kernel holds for this process and releases however the process ends: POSIX record locks, or
+ * LockFileEx on Windows. Such locks belong to the file, whatever namespaces a process runs in, and most network file
+ * systems enforce them across machines.
  *
- * Node has no call for that; the SQLite inside it takes just such a lock for a transaction that writes. The file stays empty:
- * nothing is ever committed. It must never be deleted, or two processes could lock two files of one name. Nor may this process
- * open it in another way than by `lasting`, because closing it would free the lock.
+ * Node has no API for them, but its built-in SQLite takes such a lock for a write transaction. The file stays empty,
+ * because nothing is ever committed. It must never be deleted, or two processes could lock two different files of the
+ * same name. This process must open it only through `lasting`, because closing any descriptor of the file would release
+ * the lock.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -15,39 +17,45 @@ import { systemCode, TidelogError } from '../../base/errors.ts'
 import { monotonicMs, pause } from '../real-time.ts'
 
 export interface FileLock {
-  /** Open until the release. */
+  /** Returns a descriptor of the lock file, which stays open until `release`. */
   lasting(): LastingLock
   release(): void
 }
 
-/** Nobody gets the lock while this byte is locked through this descriptor, which the kernel can keep open behind the process. */
+/**
+ * No process can take the file lock while `byte` is locked through `fd`. The kernel can keep that descriptor open after
+ * this process has ended.
+ */
 export interface LastingLock {
   readonly fd: number
   readonly byte: number
 }
 
-/** SQLite's "pending byte", a part of its file format: it locks that for a moment on its way to any lock, and its holder leaves it alone. */
+/**
+ * SQLite's "pending byte", a part of its file format. SQLite locks it briefly before it takes any lock, and does not
+ * hold it afterwards.
+ */
 const gateByte = 0x4000_0000
 const retryMs = 10
 
-/** `taken` where another process, or this one, has it. */
+/** `taken` means that another process, or this one, holds the lock. */
 export type LockAttempt = FileLock | 'taken' | NoLock
 
-/** Why there is nothing to lock with, as the end of a sentence. */
+/** Why locking is unavailable, worded as the end of a sentence. */
 export interface NoLock {
   readonly why: string
 }
 
-/** Makes the file where there is none. Throws `CONFIG` where there is one that cannot serve. */
+/** Creates the file if it does not exist. Throws `CONFIG` if an existing file cannot be used as a lock. */
 export async function tryLockFile(path: string): Promise<LockAttempt> {
   const attempt = tryLock(path)
   if (attempt === 'taken') return (await hasLocks(path)) ? 'taken' : { why: noLocks }
-  // SQLite keeps the system's reason to itself.
+  // Check the permissions separately, because SQLite does not report the system's error.
   if (!isLock(attempt)) await access(path, constants.R_OK | constants.W_OK).catch(refuseUnlessMissing)
   return attempt
 }
 
-/** For one that was taken: tries again until it is not, for `waitMs` at most. */
+/** Retries a lock that was taken until it is free, for at most `waitMs`. */
 export async function awaitLockFile(path: string, waitMs: number): Promise<LockAttempt> {
   for (const untilMs = monotonicMs() + waitMs; ; await pause(retryMs)) {
     const attempt = tryLock(path)
@@ -57,7 +65,10 @@ export async function awaitLockFile(path: string, waitMs: number): Promise<LockA
 
 const noLocks = 'its volume has no locks'
 
-/** A file system without locks may say that one is taken; it does so for a file that nobody else can know, too. */
+/**
+ * A file system without lock support may report every lock as taken. This probes a file with a random name, which no
+ * other process can have locked.
+ */
 async function hasLocks(path: string): Promise<boolean> {
   const probe = `${path}.${randomBytes(6).toString('hex')}`
   const attempt = tryLock(probe)
@@ -68,10 +79,13 @@ async function hasLocks(path: string): Promise<boolean> {
 
 export const isLock = (attempt: LockAttempt): attempt is FileLock => typeof attempt === 'object' && 'release' in attempt
 
-/** What is held, so that no collection of garbage closes it. */
+/** References the held locks, so that garbage collection does not close them. */
 const held = new Set<DatabaseSync>()
 
-/** Of SQLite's codes: somebody has the lock; the file has bytes that are not SQLite's; it cannot be opened or made. */
+/**
+ * SQLite's error codes for a lock that is taken, a file that is not an SQLite database, and a file that cannot be
+ * opened or created.
+ */
 const codes = { busy: 5, notEmpty: 26, cannotOpen: 14 }
 
 function tryLock(path: string): LockAttempt {
@@ -80,7 +94,7 @@ function tryLock(path: string): LockAttempt {
   let file: DatabaseSync | null = null
   try {
     file = new sqlite.DatabaseSync(path)
-    // With its journal in memory SQLite makes nothing beside the file.
+    // With its journal in memory, SQLite creates no other file.
     file.exec('PRAGMA journal_mode = MEMORY; BEGIN IMMEDIATE')
   } catch (error) {
     file?.close()
@@ -112,7 +126,10 @@ function refuseUnlessMissing(error: Error): void {
   throw new TidelogError('CONFIG', `${error.message}: the file cannot be locked; check its owner`, error)
 }
 
-/** Undefined in a Node that was built without it. Older ones call it experimental, which is no news for who runs a broker. */
+/**
+ * Returns undefined if Node was built without SQLite. Suppresses the warning of older Node versions that it is
+ * experimental, which is of no use to the operator.
+ */
 function loadSqlite(): typeof import('node:sqlite') | undefined {
   const { emitWarning } = process
   process.emitWarning = () => undefined

@@ -1,19 +1,20 @@
 /**
- * Makes the names in a folder durable, where the system can. Windows opens no folder, and there are file systems that sync none
- * (VirtualBox's shared folders, some of FUSE's): they keep names in their own way, and a program cannot do more.
+ * Syncs a folder, which makes the file names in it durable, if the system supports that. Windows cannot open folders,
+ * and some file systems cannot sync them (VirtualBox's shared folders, some FUSE file systems). They persist names in
+ * their own way, and a program can do no more.
  */
 import * as fs from 'node:fs'
 
-/** What says that folders are not synced here, as opposed to a sync that failed. */
+/** The error codes that mean that folder syncs are unsupported here, as opposed to a sync that failed. */
 const cannotOpen: ReadonlySet<string | undefined> = new Set(['EISDIR', 'EACCES', 'EPERM'])
 const cannotSync: ReadonlySet<string | undefined> = new Set([
   ...['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EBADF'],
   ...cannotOpen,
 ])
 
-/** Resolves to null, or to what the system said where it cannot sync folders. */
+/** Resolves to null, or to the system's error message if it cannot sync folders. */
 export async function syncFolder(path: string): Promise<string | null> {
-  // Its file system journals names by itself.
+  // The Windows file system journals names on its own.
   if (process.platform === 'win32') return null
   const [refusal, fd] = await new Promise<[NodeJS.ErrnoException | null, number]>(resolve => {
     fs.open(path, fs.constants.O_RDONLY, (error, opened) => resolve([error, opened]))

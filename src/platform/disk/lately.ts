@@ -1,14 +1,14 @@
-/** Whether something that comes again and again is still going on. */
+/** Tracks whether a recurring event has happened recently. */
 import { monotonicMs } from '../real-time.ts'
 
-/** For so long after a write with a sync, the next is thought to be near. */
+/** For this long after a synced write, the next one is assumed to be imminent. */
 export const nextWriteMs = 100
 
 export class Lately {
   readonly #goneMs: number
   #atMs = Number.NEGATIVE_INFINITY
 
-  /** After `goneMs` without one there are none. */
+  /** `areAny` becomes false `goneMs` after the last `note`. */
   constructor(goneMs: number) {
     this.#goneMs = goneMs
   }

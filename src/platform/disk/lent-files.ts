@@ -1,14 +1,16 @@
 /**
- * Files of which bytes go to sockets without being read here (`platform/native/send-file.ts`).
+ * Tracks files that are lent out for sendfile, whose bytes go to sockets without being read by this process
+ * (`platform/native/send-file.ts`).
  *
- * The kernel copies nothing then: pages of the file stand in the queues of sockets until the clients have read them, which may be long after this
- * process was told that all is sent. To cut a file off fills the rest of what the page cache holds in one piece with zeros, and a client would get
- * those. So files are cut between such pieces only, and one that is lent loses nothing but its name until it is given back.
+ * The kernel copies nothing in that case. The file's pages stay in the socket queues until the clients have read them,
+ * which may be long after the send has returned. Truncating a file zeroes the rest of the page cache folio (a group of
+ * pages) at the new end, and a client would receive those zeros. So files are truncated only at folio boundaries, and a
+ * lent file is only unlinked, not truncated, until it is given back.
  */
 import { constants } from 'node:os'
 import { openFilesLimit } from '../open-files.ts'
 
-/** As `send-file.c` has it. */
+/** The function that `send-file.c` exports. */
 export type SendFile = (
   socket: number,
   head: Buffer,
@@ -18,15 +20,20 @@ export type SendFile = (
 ) => Promise<readonly [sent: number, error: number]>
 
 /**
- * Files that were ever lent are cut off at multiples of it: the page cache holds at most so much in one piece, where pages are of 4 KiB, and
- * `send-file.c` is for no others.
+ * Files that may ever have been lent are truncated at multiples of this size. It is the largest page cache folio with 4
+ * KiB pages, the only page size that `send-file.c` supports.
  */
 export const cutBytes = 2 << 20
-/** Each may be one that is removed already, and takes a descriptor. Past that files are read. */
+/**
+ * Each loan holds a descriptor, possibly of a file that is already removed. Beyond this limit, files are read normally.
+ */
 const lentMax = Math.floor(openFilesLimit() / 8)
 
 const { EINVAL, ENOSYS, EOPNOTSUPP, EPERM } = constants.errno
-/** What a file system or a kernel says that cannot do it; it will say so each time. */
+/**
+ * The errors with which a file system or kernel reports that it does not support sendfile. They would recur on every
+ * call.
+ */
 const refusals: ReadonlySet<number> = new Set([EINVAL, ENOSYS, EOPNOTSUPP, EPERM])
 
 interface Holders {
@@ -37,17 +44,17 @@ interface Holders {
 
 export class LentFiles {
   readonly #onRefused: (errno: number) => void
-  /** Who has a file now, by its inode. */
+  /** The current borrowers of each file, by inode. */
   readonly #holders = new Map<number, Holders>()
   #send: SendFile | null = null
   #lent = 0
 
-  /** `onRefused`: files are lent no more, as the kernel does not do it here. */
+  /** `onRefused` is called when lending stops because the kernel does not support it here. */
   constructor(onRefused: (errno: number) => void) {
     this.#onRefused = onRefused
   }
 
-  /** From now on files are lent. */
+  /** Enables lending. */
   begin(send: SendFile): void {
     this.#send = send
   }
@@ -56,7 +63,7 @@ export class LentFiles {
     return this.#send !== null
   }
 
-  /** Null where no more may have a file; else it is to be given back. */
+  /** Starts a loan, which must be ended with `giveBack`. Returns null if lending is off or at its limit. */
   take(inode: number): SendFile | null {
     const send = this.#send
     if (send === null || this.#lent >= lentMax) return null
@@ -79,7 +86,7 @@ export class LentFiles {
     holders.resolve()
   }
 
-  /** When nobody has the file any more; null where nobody has it now. */
+  /** Resolves when the file's last loan has ended. Returns null if it is not lent now. */
   untilBack(inode: number): Promise<void> | null {
     return this.#holders.get(inode)?.promise ?? null
   }
@@ -91,7 +98,10 @@ export class LentFiles {
   }
 }
 
-/** Without a thread or memory for it the call itself throws: nothing is sent, and this time all is read. */
+/**
+ * The call throws if it gets no thread or memory. Nothing is sent then, and the caller reads the bytes normally this
+ * time.
+ */
 async function sendOrNot(send: SendFile, what: Parameters<SendFile>): ReturnType<SendFile> {
   try {
     return await send(...what)

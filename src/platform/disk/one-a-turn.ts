@@ -1,18 +1,20 @@
 /**
- * Lets one at a time go on, with a turn of the event loop behind each. Reads of several megabytes tend to end together, and whoever gets one checks and
- * sends it at once, which takes 2 to 3 ms: without that three readers held up producers for 9 ms.
+ * Lets callers continue one at a time, with an event loop iteration after each. Reads of several megabytes tend to
+ * finish together, and each is verified and sent at once, which takes 2 to 3 ms. Without this, three readers were
+ * measured to delay producers by 9 ms.
  */
 import { setImmediate } from '../real-time.ts'
 export class OneATurn {
-  /** In order. */
+  /** In order of arrival. */
   readonly #waiting: (() => void)[] = []
   #isTaken = false
 
-  /** Null where nobody is before him: he need not wait. */
+  /** Returns null if the caller may continue at once, and otherwise a promise to wait for. */
   take(): Promise<void> | null {
     if (this.#isTaken) return new Promise(resolve => this.#waiting.push(resolve))
     this.#isTaken = true
-    // Reads end where the loop looks at sockets, too, and the next immediate comes before it does so again.
+    // Two immediates are needed: reads complete in the phase in which the loop polls sockets, and the first immediate
+    // runs before the next poll.
     setImmediate(() => setImmediate(() => this.#next()))
     return null
   }
@@ -22,7 +24,7 @@ export class OneATurn {
     this.#isTaken = next !== undefined
     if (next === undefined) return
     next()
-    // One that is asked for by an immediate comes after the sockets have been looked at.
+    // An immediate that is scheduled from an immediate runs after the next poll of the sockets.
     setImmediate(() => this.#next())
   }
 }

@@ -1,11 +1,15 @@
 /**
- * Whether somebody in this process waits for single records now and then: the journal has written a short group lately. He notices whatever holds the
- * event loop for a millisecond, which nobody does who produces megabytes. So long, what is copied in bulk to and from sockets goes in small pieces.
+ * Detects latency-sensitive producers: if the journal has written a short group recently, some client is waiting for
+ * single records. Such a client notices anything that blocks the event loop for a millisecond, unlike one that produces
+ * megabytes. Meanwhile, bulk copies to and from sockets use small pieces.
  */
 import { Lately, nextWriteMs } from './lately.ts'
 
 const shortGroupBytesMax = 64 << 10
-/** The system copies these in an eighth and in half a millisecond; the small ones cost more in all. */
+/**
+ * The system copies a small piece in an eighth of a millisecond, and a large one in half a millisecond. Small pieces
+ * cost more in total.
+ */
 export const smallPieceBytes = 256 << 10
 export const largePieceBytes = 1 << 20
 

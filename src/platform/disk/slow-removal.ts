@@ -1,44 +1,51 @@
 /**
- * Removes a long file bit by bit. What was a file's is given back to the drive at once (ext4 with `discard`, which virtual disks are mounted
- * with), and meanwhile that stores nothing: syncs of the journal waited 100 to 160 ms for 200 MB.
+ * Removes a large file in steps. Freed blocks are discarded on the drive at once (ext4 with `discard`, as virtual disks
+ * are mounted), and the drive persists nothing meanwhile. Freeing 200 MB at once was measured to delay journal syncs by
+ * 100 to 160 ms.
  *
- * The name goes first, so no start finds half of a file. Where the file has another name, a copy that somebody has made with hard
- * links, its bytes are his.
+ * The file is unlinked first, so a start never finds half of it. If it has another hard link, such as in a copy that
+ * the operator made, it is not truncated.
  */
 
 import * as fs from 'node:fs'
 import { openFilesLimit } from '../open-files.ts'
 import { pause } from '../real-time.ts'
 
-/** A drive takes back 1 MiB within a millisecond, and as long everybody else waits. */
+/** A drive discards 1 MiB within a millisecond, and all other I/O waits that long. */
 const stepBytes = { min: 1 << 20, max: 4 << 20 }
-/** Rest after each step while somebody waits for the disk. */
+/** The pause after each step while producers are waiting for the disk. */
 const restMs = { min: 4, max: 25 }
-/** All that is left is gone within about so long, so that deletions keep up with producers; very much goes as fast as the bounds let it. */
+/**
+ * The pace aims to remove the whole backlog in about this time, so that deletions keep up with producers. A very large
+ * backlog is removed as fast as the limits allow.
+ */
 const goneMs = 5_000
-/** Files of up to this go before longer ones. */
+/** Files up to this size are removed before larger ones. */
 const shortBytesMax = 32 << 20
-/** Not worth a turn. */
+/** Files up to this size are freed at once, without queueing. */
 const tinyBytesMax = 256 << 10
-/** Each file takes a descriptor until it is gone. Past this they are freed at once. */
+/** Each file holds a descriptor until it is gone. Beyond this limit, files are freed at once. */
 const openMax = Math.floor(openFilesLimit() / 8)
 let openCount = 0
 
 const { O_RDWR, O_NOFOLLOW } = fs.constants
 
-/** What a removal depends on. */
+/** The options of one removal. */
 export interface Removal {
-  /** Whether somebody writes with a sync. */
+  /** Whether synced writes are going on, which producers wait for. */
   readonly isWaitedFor: () => boolean
-  /** Others wait for its end: it goes before all else, in the largest steps. */
+  /** True if other work waits for this removal. It then goes first, in the largest steps. */
   readonly isUrgent?: boolean
-  /** The file is cut off at multiples of it. */
+  /** The file is truncated only at multiples of this size. */
   readonly cutBytes?: number
-  /** By its inode, when the file may be cut off; null for now. */
+  /** Resolves when the file with this inode may be truncated. Returns null if it may be now. */
   readonly untilBack?: (inode: number) => Promise<void> | null
 }
 
-/** Calls back as `unlink` does, when the room is free; where the file may not be cut off yet, when its name is gone. */
+/**
+ * Calls back like `unlink`, once the space is free. If the file may not be truncated yet, calls back as soon as it is
+ * unlinked.
+ */
 export function removeSlowly(path: string, removal: Removal, done: fs.NoParamCallback): void {
   const removeAtOnce = () => fs.unlink(path, done)
   // On Windows an open file keeps its name.
@@ -70,7 +77,7 @@ function free(fd: number, removal: Removal, close: (then: () => void) => void, d
     const file = { ...removal, fd, bytes: stats.size }
     const back = removal.untilBack?.(stats.ino) ?? null
     if (back === null) return shrink({ ...file, done: () => close(done) })
-    // Whose last close would free it at once.
+    // Keep the descriptor open, or the borrower's last close would free the whole file at once.
     void back.then(() => shrink({ ...file, done: () => close(() => undefined) }))
     done()
   })
@@ -78,12 +85,15 @@ function free(fd: number, removal: Removal, close: (then: () => void) => void, d
 
 interface Shrinking extends Removal {
   readonly fd: number
-  /** What it still has. */
+  /** The file's current size. */
   bytes: number
   readonly done: () => void
 }
 
-/** One step at a time, whoever removes them: side by side they would give back as much at once as before. */
+/**
+ * One queue per priority for the whole process, and one step at a time. Concurrent steps would discard too much at once
+ * again.
+ */
 const lines = { urgent: [] as Shrinking[], short: [] as Shrinking[], long: [] as Shrinking[] }
 let bytesLeft = 0
 let isUnderWay = false
@@ -107,7 +117,7 @@ function goOn(): void {
   const { cutBytes = 1 } = file
   const pace = file.isUrgent === true ? hurried : removalPace(bytesLeft, cutBytes)
   const rest = () => void pause(file.isWaitedFor() ? pace.restMs : 0).then(goOn)
-  // What is left of it the close frees.
+  // Closing the file frees the remainder.
   const end = () => {
     line.shift()
     bytesLeft -= file.bytes
@@ -122,7 +132,8 @@ function goOn(): void {
       bytesLeft -= file.bytes - left
       file.bytes = left
       if (!file.isWaitedFor()) goOn()
-      // The file system tells the drive with its next commit, of all that was freed by then.
+      // Sync after each step, because the file system sends the discards at its next commit, for everything freed by
+      // then.
       else fs.fsync(file.fd, failure => (failure === null ? rest() : end()))
     })
   }
@@ -130,7 +141,7 @@ function goOn(): void {
 
 const hurried = { stepBytes: stepBytes.max, restMs: restMs.min }
 
-/** How much goes at once, `cutBytes` or more, and the rest after it, while all files together have so much left. */
+/** The step size (at least `cutBytes`) and the pause after each step, for a total backlog of `bytes`. */
 export function removalPace(bytes: number, cutBytes = 1): { readonly stepBytes: number; readonly restMs: number } {
   const least = Math.max(stepBytes.min, cutBytes)
   const earnedMs = (goneMs * least) / bytes

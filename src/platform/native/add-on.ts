@@ -1,10 +1,12 @@
 /**
- * What Node has no way to, in C: one file beside this one for each add-on, compiled at the first start that wants it, on the machine that runs it.
- * What comes of that is kept in the user's cache, under a name that says what it was made of and for. The container image has no compiler, and brings them
- * prebuilt (`scripts/build-add-ons.ts`).
+ * Builds and loads C add-ons for features that Node lacks. Each add-on is one C file in this folder, compiled on the
+ * machine that runs it at the first start that needs it. The result is kept in the user's cache, under a name that
+ * identifies its source and platform. The container image has no compiler, and ships the add-ons prebuilt
+ * (`scripts/build-add-ons.ts`).
  *
- * Nobody waits for that: clients are served meanwhile. A child process tries it before this one loads it. Where anything is missing or wrong, a
- * compiler or a folder that only this user can write to, one line says so and the work is done without it.
+ * Nothing waits for this: clients are served meanwhile. A child process tests an add-on before this process loads it.
+ * If anything is missing or wrong, such as the compiler or a folder that only this user can write to, one log line says
+ * so and the broker works without the add-on.
  */
 
 import { type ExecException, execFile } from 'node:child_process'
@@ -18,7 +20,7 @@ import { cacheFolder, isPrivate, privateFolder } from '../cache-folder.ts'
 import { packageFolder } from '../version.ts'
 import { openAddOn } from './open-add-on.ts'
 
-/** What is compiled for it loads in every later Node. */
+/** Add-ons compiled for this Node-API version load in every later Node. */
 const nodeApiVersion = 8
 const compileMsMax = 60_000
 const trialMsMax = 20_000
@@ -27,24 +29,27 @@ const run = promisify(execFile)
 const require = createRequire(import.meta.url)
 
 export interface LoadOptions {
-  /** Why it cannot be had, in a line. */
+  /** Called with a one-line reason if the add-on is unavailable. */
   readonly tell: (why: string) => void
-  /** A folder for what is compiled; that of the user where it is left out. */
+  /** The folder for compiled add-ons. Defaults to the user's cache folder. */
   readonly cache?: string
   /** Where the self-test of a prebuilt add-on may write; the system's temporary folder by default. The image can write only to its data directory. */
   readonly scratch?: string
-  /** Nobody wants it any more. */
+  /** Aborts the build and the self-test. */
   readonly signal?: AbortSignal
 }
 
 export interface AddOn {
-  /** Of its source, without `.c`. */
+  /** The name of its source file, without `.c`. */
   readonly name: string
-  /** What a child process does with it, as `addOn`, and what that is to print. `source`: a file that it may read; `folder`: one that it may write to. */
+  /**
+   * Returns the self-test: a program that a child process runs with the add-on as `addOn`, and its expected output. The
+   * program may read the file `source` and write to `folder`.
+   */
   readonly trial: (source: string, folder: string) => Promise<{ readonly program: string; readonly prints: Buffer }>
 }
 
-/** Its path, for other threads, and what it exports. Null where it cannot be had. */
+/** Returns the add-on's exports, and its path for other threads. Returns null if it is unavailable. */
 export async function loadAddOn<Exports>(
   addOn: AddOn,
   { tell, cache, scratch = tmpdir(), signal }: LoadOptions,
@@ -62,7 +67,7 @@ export async function loadAddOn<Exports>(
   }
 }
 
-/** It lies at the same place in a package, which has none of the other sources. */
+/** The C files have the same path in the published package, which includes none of the other sources. */
 function sourcePath(name: string): string {
   return join(packageFolder(), `src/platform/native/${name}.c`)
 }
@@ -71,7 +76,7 @@ interface Found extends AddOn {
   readonly source: string
 }
 
-/** What a child process is started with. */
+/** The options for a child process. */
 interface Running {
   readonly signal: AbortSignal | undefined
 }
@@ -93,7 +98,10 @@ async function prebuiltPath(folder: string, name: string): Promise<string> {
 const fileName = (name: string, hash: Hash) =>
   `${name}-${hash.digest('hex').slice(0, 32)}-${process.arch}-napi${nodeApiVersion}.node`
 
-/** Null where the package has none. It is trusted like the package's other code. */
+/**
+ * Returns the path of the prebuilt add-on, or null if the package has none. It is trusted like the package's other
+ * code.
+ */
 async function prebuilt(addOn: Found, scratch: string, running: Running): Promise<string | null> {
   const path = await prebuiltPath(packageFolder(), addOn.name)
   if ((await stat(path).catch(() => null)) === null) return null
@@ -101,7 +109,10 @@ async function prebuilt(addOn: Found, scratch: string, running: Running): Promis
   return path
 }
 
-/** Where the compiled file is that works, made if it is not there. Several processes may do so at a time: the last one's stays. */
+/**
+ * Returns the path of a working compiled add-on, and compiles it if necessary. Several processes may do so
+ * concurrently; the last result stays.
+ */
 async function compiled(cache: string, addOn: Found, running: Running): Promise<string> {
   const { source } = addOn
   const makings = createHash('sha256')
@@ -111,12 +122,12 @@ async function compiled(cache: string, addOn: Found, running: Running): Promise<
   const name = fileName(addOn.name, makings)
   const path = join(folder, name)
   if (await works(path, addOn, running)) return path
-  // Processes of two containers may have the same number.
+  // A random name, because processes in two containers may have the same process id.
   const own = await mkdtemp(join(folder, 'new-'))
   try {
     const made = join(own, name)
     await compile(source, made, running)
-    // Whatever the user lets his group do with new files.
+    // Remove the write permission that the user's umask may give to the group.
     await chmod(made, 0o700)
     await mustWork(made, addOn, running)
     await rename(made, path)
@@ -132,7 +143,10 @@ async function compile(source: string, target: string, running: Running): Promis
   await run('cc', [...options, '-o', target, source], { ...running, timeout: compileMsMax })
 }
 
-/** Which C library this process has: what is compiled with one may not load with another, or with an older one. */
+/**
+ * Identifies this process's C library. Code that was compiled against one may not load with another, or with an older
+ * version.
+ */
 async function systemLibrary(): Promise<string> {
   const path = /\/\S*\/(?:libc[.-]|ld-musl-)\S*/.exec(await readFile('/proc/self/maps', 'latin1'))?.[0]
   if (path === undefined) return ''
@@ -140,7 +154,7 @@ async function systemLibrary(): Promise<string> {
   return `${path} ${size} ${mtimeMs}`
 }
 
-/** What is there may have come with its folder from another system, or be half of it. */
+/** Tests a cached file, which may be incomplete or may have been copied with its folder from another system. */
 async function works(path: string, addOn: Found, running: Running): Promise<boolean> {
   const known = await lstat(path).catch(() => null)
   if (known === null || !known.isFile() || !isPrivate(known)) return false
@@ -150,7 +164,7 @@ async function works(path: string, addOn: Found, running: Running): Promise<bool
   )
 }
 
-/** In a process of its own, which may end as it likes. */
+/** Runs the self-test in a child process, so that a crash does no harm. */
 async function mustWork(
   path: string,
   { trial, source }: Found,
@@ -171,7 +185,7 @@ async function mustWork(
   if (!stdout.equals(prints)) throw new Error(`${path} failed its self-test`)
 }
 
-/** Compilers, and Node when it ends, say more than a line. */
+/** Extracts a one-line reason, because compilers and a failing Node print many lines. */
 function reasonOf(error: unknown): string {
   const { message, code, path, cmd, signal, stderr = '' } = error as NodeJS.ErrnoException & ExecException
   if (code === 'ENOENT' && path === 'cc') return 'there is no C compiler (cc)'

@@ -1,11 +1,13 @@
 /*
- * CRC-32C by carry-less multiplication, 128 bytes a step, for x86-64 processors that have VPCLMULQDQ. `fast-sums.ts` loads it.
+ * CRC-32C by carry-less multiplication, 128 bytes per step, for x86-64 processors that have VPCLMULQDQ. `fast-sums.ts`
+ * loads it.
  *
  *   crc32c(bytes: Uint8Array, previous: number): number
  *
- * A sum is the remainder of a long division, so 16 bytes may be replaced by whatever leaves the same remainder 128 bytes further on, and added to
- * what stands there. Eight such stretches are carried along side by side. The last 128 bytes then stand for all before them, and the processor's
- * own instruction sums these and the rest.
+ * A CRC is the remainder of a polynomial division. So 16 bytes can be folded forward: replaced by a value that leaves
+ * the same remainder 128 bytes further on, and XORed into the bytes there. Eight such 16-byte lanes are folded in
+ * parallel. The last 128 bytes then stand for all earlier ones, and the processor's CRC instruction finishes them and
+ * the remaining tail.
  */
 #include <immintrin.h>
 #include <node_api.h>
@@ -16,10 +18,10 @@
 
 enum { step = 128, lanes = step / 32 };
 
-/* What the two halves of 16 bytes are multiplied with to move them on by a step. */
+/* The constants by which the two halves of a 16-byte lane are multiplied to fold it forward by one step. */
 static uint64_t first_half, second_half;
 
-/* x^n modulo the sum's polynomial; bit 31 is x^0. */
+/* x^n modulo the CRC polynomial; bit 31 is x^0. */
 static uint32_t power(unsigned n) {
   uint32_t result = 0x80000000;
   while (n-- > 0) result = (result >> 1) ^ (result & 1 ? 0x82f63b78 : 0);
@@ -73,7 +75,10 @@ static napi_value crc32c(napi_env env, napi_callback_info info) {
   return result;
 }
 
-/* Once, however many threads load it. A product of two such numbers is one bit short, and a sum stands 32 bits behind its bytes. */
+/*
+ * Runs once, however many threads load the add-on. The exponents are adjusted by 1 because a product of two
+ * bit-reflected values is one bit short, and by 32 because a CRC is shifted by 32 bits against its bytes.
+ */
 __attribute__((constructor)) static void prepare(void) {
   first_half = power(8 * step + 32 - 1);
   second_half = power(8 * step - 32 - 1);

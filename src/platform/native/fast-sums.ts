@@ -1,6 +1,7 @@
 /**
- * Checksums by the add-on `crc32c.c`, which is three times as fast as the package where the processor has what it takes. Every byte is summed when it
- * comes, when it is journalled and when it is read again, and all of that in the event loop.
+ * Computes checksums with the add-on `crc32c.c`, which is three times as fast as the npm package on processors that
+ * support it. Every byte is checksummed when it arrives, when it is written to the journal and when it is read again,
+ * all on the event loop.
  */
 import { readFile } from 'node:fs/promises'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
@@ -9,10 +10,16 @@ import type { LoadOptions } from './add-on.ts'
 import { openAddOn } from './open-add-on.ts'
 
 const pathKey = 'tidelog.crc32c'
-/** Every way through it: no step, several, and each length of what is left behind them. */
+/**
+ * The self-test covers all lengths up to this, and so every code path: no step, several steps, and each length of the
+ * remaining tail.
+ */
 const trialBytesMax = 700
 
-/** Whether this thread uses it from now on; so do those that start later, where they `inheritFastSums`. */
+/**
+ * Loads the add-on, and returns whether this thread uses it from now on. Threads that start later use it if they call
+ * `inheritFastSums`.
+ */
 export async function useFastSums(options: LoadOptions): Promise<boolean> {
   if (process.arch !== 'x64') {
     options.tell('it is for x86-64 only')
@@ -32,11 +39,11 @@ export function inheritFastSums(): void {
   try {
     sumLongWith(openAddOn<{ crc32c: Crc32c }>(path).crc32c)
   } catch {
-    // A cache may be emptied at any time: the package sums the same.
+    // The cache folder may be emptied at any time. The npm package computes the same checksums.
   }
 }
 
-/** Each sum goes on from the one before, so the last is right only where all are. */
+/** Each checksum continues from the previous one, so the last is correct only if all are. */
 async function trial(source: string) {
   const program = `
     const bytes = require('node:fs').readFileSync(${JSON.stringify(source)})

@@ -1,14 +1,15 @@
 /*
- * Reads, writes and syncs of files through io_uring(7), for Node. `io-ring.ts` loads it, and decides what is asked and what follows from an answer.
+ * File reads, writes and syncs through io_uring(7), for Node. `io-ring.ts` loads it, decides what to request, and
+ * handles the results.
  *
- *   open(slots, memory, onEnd): ring      `onEnd(slot, result)` for each request: a count, or an errno below 0
- *   keep(ring, file, byte)                locks that byte for as long as a request may be under way, also behind the end of this process
- *   push(ring, slot, kind, isLinked, file, chunks, position)     linked: the next begins behind it, and only when it was done whole
- *   submit(ring): number                  of what was pushed, how many the kernel took; the rest is forgotten. An errno below 0 for none
- *   close(ring)                           when no request is under way
+ *   open(slots, memory, onEnd): ring      `onEnd(slot, result)` is called for each request, with a byte count or a negative errno
+ *   keep(ring, file, byte)                locks that byte for as long as a request may be in flight, even after this process ends
+ *   push(ring, slot, kind, isLinked, file, chunks, position)     linked: the next request starts only after this one completed in full
+ *   submit(ring): number                  how many pushed requests the kernel accepted; the rest are dropped. A negative errno if none
+ *   close(ring)                           allowed only when no request is in flight
  *
- * A slot has one request at a time, and its caller keeps the chunks alive until that has ended. `memory` is registered with the kernel where that
- * allows it: a write out of it then saves looking up and pinning its pages.
+ * A slot holds one request at a time, and the caller keeps its chunks alive until it has completed. `memory` is
+ * registered with the kernel if that is allowed, so that a write from it need not look up and pin its pages.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -22,7 +23,10 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* Of libuv, which Node exports and whose headers are not among those of Node-API. These are the same in all of libuv 1. */
+/*
+ * Declarations from libuv, which Node exports but whose headers are not part of Node-API. They are the same in all
+ * libuv 1.x versions.
+ */
 enum { UV_POLL = 8, UV_READABLE = 1 };
 size_t uv_handle_size(int type);
 int uv_poll_init(struct uv_loop_s *loop, void *poll, int fd);
@@ -33,7 +37,7 @@ void uv_ref(void *handle);
 void uv_unref(void *handle);
 void uv_close(void *handle, void (*callback)(void *handle));
 
-/* As in `io-ring.ts`. */
+/* Must match `kinds` in `io-ring.ts`. */
 enum { READ, WRITE, SYNC };
 
 typedef struct {
@@ -68,7 +72,7 @@ static int lock_byte(int file, off_t byte, short type) {
 
 static void shut(ring *r) {
   if (r->poll != NULL) uv_close(r->poll, free);
-  /* The kernel takes some tens of milliseconds to take a ring apart. */
+  /* Unlock explicitly, because the kernel takes tens of milliseconds to tear down a ring. */
   if (r->kept >= 0 && r->under_way == 0) lock_byte(r->kept, r->kept_byte, F_UNLCK);
   if (r->queues != MAP_FAILED) munmap(r->queues, r->queues_bytes);
   if (r->requests != MAP_FAILED) munmap(r->requests, r->at.sq_entries * sizeof *r->requests);
@@ -79,7 +83,9 @@ static void shut(ring *r) {
   r->fd = r->kept = -1;
 }
 
-/* Of a ring that was closed. One that is open stays until its process ends: `onEnd` has it. */
+/*
+ * The finalizer, which frees a closed ring. An open ring stays until the process ends, because `onEnd` references it.
+ */
 static void forget(napi_env env, void *data, void *hint) {
   (void)env, (void)hint;
   ring *r = data;
@@ -89,7 +95,10 @@ static void forget(napi_env env, void *data, void *hint) {
   free(r);
 }
 
-/* No more than had ended at its beginning: who asks again and again must leave sockets their turn. */
+/*
+ * Handles only the completions that were ready on entry, so that a caller that keeps submitting cannot starve the
+ * sockets.
+ */
 static void reap(void *poll, int status, int events) {
   (void)status, (void)events;
   ring *r = uv_handle_get_data(poll);
@@ -112,11 +121,11 @@ static void reap(void *poll, int status, int events) {
   napi_close_handle_scope(env, scope);
 }
 
-/* What failed, with errno; NULL where nothing did. */
+/* Returns the name of the step that failed, with errno set, or NULL on success. */
 static const char *set_up(ring *r) {
   r->fd = (int)syscall(SYS_io_uring_setup, r->slots, &r->at);
   if (r->fd < 0) return "io_uring_setup";
-  /* From then on its workers are threads of the process, and end with it. */
+  /* With this feature, the ring's workers are threads of the process and end with it. */
   if ((r->at.features & IORING_FEAT_NATIVE_WORKERS) == 0) return errno = 0, "it takes Linux 5.12";
   size_t asked = r->at.sq_off.array + r->at.sq_entries * sizeof(unsigned);
   size_t ended = r->at.cq_off.cqes + r->at.cq_entries * sizeof(struct io_uring_cqe);
@@ -164,7 +173,7 @@ static napi_value open_ring(napi_env env, napi_callback_info info) {
   return result;
 }
 
-/* The first of `count` arguments; NULL, and thrown, unless that is an open ring. */
+/* Reads `count` arguments and returns the first as a ring. Throws and returns NULL unless it is an open ring. */
 static ring *ring_of(napi_env env, napi_callback_info info, size_t count, napi_value *args) {
   ring *r = NULL;
   napi_get_cb_info(env, info, &count, args, NULL, NULL);
@@ -173,14 +182,17 @@ static ring *ring_of(napi_env env, napi_callback_info info, size_t count, napi_v
   return NULL;
 }
 
-/* -1 for what is no number. */
+/* Returns -1 if the value is not a number. */
 static int64_t number_of(napi_env env, napi_value value) {
   int64_t number = -1;
   napi_get_value_int64(env, value, &number);
   return number;
 }
 
-/* Such a lock belongs to the open file, and a ring lets go of its registered files only behind its last request. */
+/*
+ * An OFD lock belongs to the open file, and a ring releases its registered files only after its last request has
+ * completed.
+ */
 static napi_value keep(napi_env env, napi_callback_info info) {
   napi_value args[3];
   ring *r = ring_of(env, info, 3, args);
@@ -210,7 +222,7 @@ static bool point_at(napi_env env, ring *r, unsigned slot, bool is_read, napi_va
   bool is_registered = first >= r->memory && first + list[0].iov_len <= r->memory + r->memory_bytes;
   request->opcode = is_read ? IORING_OP_READ : count > 1 ? IORING_OP_WRITEV : is_registered ? IORING_OP_WRITE_FIXED : IORING_OP_WRITE;
   request->addr = (uintptr_t)(count > 1 ? (char *)list : first);
-  /* A count has to fit the result; who wanted more asks again. */
+  /* Cap the length so that the byte count fits in the 32-bit result. The caller requests the rest again. */
   request->len = count > 1 ? count : list[0].iov_len > 1u << 30 ? 1u << 30 : (unsigned)list[0].iov_len;
   return true;
 }
@@ -228,7 +240,7 @@ static napi_value push(napi_env env, napi_callback_info info) {
   request->fd = (int)number_of(env, args[4]);
   request->off = (uint64_t)position;
   request->user_data = (uint64_t)slot;
-  /* Else the kernel begins it in this thread, which may then wait for the file system. */
+  /* Without IOSQE_ASYNC the kernel starts the request in this thread, which may then block on the file system. */
   request->flags = IOSQE_ASYNC | (is_linked ? IOSQE_IO_LINK : 0);
   if (kind == SYNC) {
     request->opcode = IORING_OP_FSYNC;
@@ -247,7 +259,10 @@ static napi_value submit(napi_env env, napi_callback_info info) {
   unsigned *tail = FIELD(r, sq_off.tail), before = *tail;
   __atomic_store_n(tail, before + r->pushed, __ATOMIC_RELEASE);
   int error = syscall(SYS_io_uring_enter, r->fd, r->pushed, 0, 0, NULL, 0) < 0 ? errno : 0;
-  /* The kernel looks at the queue within that call only. */
+  /*
+   * Drop the requests that were not accepted. That is safe because the kernel reads the queue only during that system
+   * call.
+   */
   *tail = __atomic_load_n(FIELD(r, sq_off.head), __ATOMIC_ACQUIRE);
   unsigned taken = *tail - before;
   r->pushed = 0;

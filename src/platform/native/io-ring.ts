@@ -1,12 +1,13 @@
 /**
- * The calls for files through io_uring, by the add-on `io-ring.c`. All that are made in one go reach the kernel in one system call.
+ * File I/O through io_uring, using the add-on `io-ring.c`. All requests that are made in one synchronous run reach the
+ * kernel in one system call.
  *
- * The event loop never waits for the disk in them: the kernel's workers do.
- * A request of io_uring's outlives its process, so the ring itself keeps the data directory locked until the last has ended
+ * The event loop never waits for the disk here; the kernel's workers do. An io_uring request can outlive its process,
+ * so the ring itself keeps the data directory locked until the last request has completed
  * (`docs/internals/decisions/0034-files-go-through-io-uring.md`).
  *
- * Bound: `slots` requests are with the kernel, and others wait in order, as they do for libuv's threads. What the kernel did not begin is done
- * by those threads; what it began and failed is never done again.
+ * At most `slots` requests are in the kernel, and others wait in order, as they would for libuv's threads. A request
+ * that the kernel did not start falls back to those threads. One that it started and that failed is never repeated.
  */
 
 import { constants } from 'node:os'
@@ -18,14 +19,20 @@ import type { LastingLock } from '../disk/file-lock.ts'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
 
 const slots = 64
-/** Registered with the kernel, and so always resident: enough for the journal's commits until they are as long that it does not matter. */
+/**
+ * The size of the buffer that is registered with the kernel, and so always resident. It suffices for the journal's
+ * commits, except those so large that registration makes no difference.
+ */
 const registeredBytes = 512 << 10
 
-/** As in `io-ring.c`. */
+/** Must match the enum in `io-ring.c`. */
 const kinds = { read: 0, write: 1, fdatasync: 2 } as const
 
 const { ECANCELED, EAGAIN, EINTR } = constants.errno
-/** The kernel has no worker for it, or what it was linked to has failed. */
+/**
+ * The result of a request that was never started: the kernel had no worker for it, or the request that it was linked to
+ * failed.
+ */
 const notBegun = -ECANCELED
 const isNotDone = (result: number) => result === notBegun || result === -EAGAIN || result === -EINTR
 
@@ -49,7 +56,7 @@ export interface RingAddOn {
 
 interface Request {
   readonly call: keyof typeof kinds
-  /** The next one follows when this one was done whole. */
+  /** If true, the next request starts only after this one has completed in full. */
   readonly isLinked?: boolean
   readonly fd: number
   readonly chunks: readonly Buffer[]
@@ -58,11 +65,11 @@ interface Request {
 
 interface Asked {
   readonly request: Request
-  /** A count, or an errno below 0. */
+  /** Called with a byte count, or a negative errno. */
   readonly end: (result: number) => void
 }
 
-/** Null where it cannot be had. */
+/** Returns null if the add-on is unavailable. */
 export async function loadRing(options: LoadOptions): Promise<RingAddOn | null> {
   return (await loadAddOn<RingAddOn>({ name: 'io-ring', trial }, options))?.exports ?? null
 }
@@ -77,11 +84,14 @@ export class IoRing implements FileCalls {
   readonly #waiting: Asked[] = []
   #isLent = false
   #isDue = false
-  /** False once it is being closed, or the kernel has refused it. */
+  /** False once the ring is closing, or the kernel has refused it. */
   #isOn = true
   #onIdle: (() => void) | null = null
 
-  /** Throws where the system has none to give. `onRefused`: it takes no more requests, and threads do all from now on; told once. */
+  /**
+   * Throws if the system cannot provide a ring. `onRefused` is called once if the kernel later stops accepting
+   * requests; libuv's threads then do all I/O.
+   */
   constructor(addOn: RingAddOn, lock: LastingLock, onRefused: (why: string) => void) {
     this.#addOn = addOn
     this.#onRefused = onRefused
@@ -114,10 +124,10 @@ export class IoRing implements FileCalls {
       return threadCalls.write(fd, chunks, position)
     })
     const syncing = new Promise<number>(end => this.#queue({ request: syncOf(fd), end }))
-    // Whatever becomes of the write, the descriptor is in use until both have ended.
+    // Wait for the sync even if the write fails, because the descriptor is in use until both have completed.
     const count = await writing.finally(() => syncing)
     const synced = await syncing
-    // The kernel tells of a failed sync once: whatever it says counts.
+    // The kernel reports a failed sync only once, so that error must never be ignored.
     if (synced < 0 && !isNotDone(synced)) throw systemError('fdatasync', synced)
     if (count === lengthOf(chunks) && (isByThread || synced < 0)) await this.sync(fd)
     return count
@@ -133,7 +143,7 @@ export class IoRing implements FileCalls {
     this.#isLent = false
   }
 
-  /** When what was asked has ended. What is asked later is done by threads. */
+  /** Closes the ring when the requests in flight have completed. Later requests use libuv's threads. */
   async close(): Promise<void> {
     this.#turnOff()
     if (this.#free.length < slots) await new Promise<void>(resolve => (this.#onIdle = resolve))
@@ -168,7 +178,7 @@ export class IoRing implements FileCalls {
     const pushed: number[] = []
     for (const asked of this.#waiting) {
       const { call, isLinked = false, fd, chunks, position } = asked.request
-      // A link holds within one system call.
+      // Linked requests must be submitted in the same system call, so they need two free slots.
       if (this.#free.length < (isLinked ? 2 : 1)) break
       const slot = this.#free.pop() as number
       this.#underWay[slot] = asked
@@ -178,7 +188,7 @@ export class IoRing implements FileCalls {
     if (pushed.length === 0) return
     this.#waiting.splice(0, pushed.length)
     const taken = this.#addOn.submit(this.#ring)
-    // It is short of memory for now where it says so, or takes some.
+    // A retriable error, or a partial submission, only means that the kernel is short of memory for now.
     if (taken < 0 && !isNotDone(taken)) {
       this.#turnOff()
       this.#onRefused(systemError('io_uring_enter', taken).message)
@@ -203,15 +213,15 @@ export class IoRing implements FileCalls {
 
 const syncOf = (fd: number): Request => ({ call: 'fdatasync', fd, chunks: [], position: 0 })
 
-/** As Node makes them. */
+/** Builds an error in the same form as Node's. */
 function systemError(syscall: string, errno: number): NodeJS.ErrnoException {
   const code = getSystemErrorName(errno)
   return Object.assign(new Error(`${code}: ${getSystemErrorMessage(errno)}, ${syscall}`), { code, errno, syscall })
 }
 
 /**
- * The child makes every system call that a broker will, as a filter may end a process for one: it writes to a file without a name, with a sync
- * linked to that, and reads it back.
+ * The self-test makes every system call that a broker will, because a seccomp filter may kill a process for one. It
+ * writes to an unlinked file with a linked sync, and reads the bytes back.
  */
 async function trial(_source: string, folder: string) {
   const program = `

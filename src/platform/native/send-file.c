@@ -1,13 +1,16 @@
 /*
- * Bytes of a file to a socket without a copy of them in this process (sendfile(2)), for Node. `send-file.ts` loads it.
+ * Sends bytes of a file to a socket without copying them into this process (sendfile(2)), for Node. `send-file.ts`
+ * loads it.
  *
  *   send(socket, head, file, position, length): Promise<[sent: number, error: number]>
  *
- * Sends `head`, then `length` bytes of `file` from `position` on, as far as the socket takes them now, and resolves to how many of both it has
- * taken, and why the file gave no more: sendfile's errno, 0 for none. It never rejects: who goes on by himself finds out the rest. A thread of
- * Node's pool waits for the disk, and nobody for the client.
+ * Sends `head`, then `length` bytes of `file` from `position` on, as far as the socket accepts them now. Resolves to
+ * the total number of bytes sent, and sendfile's errno (0 for none). It never rejects: a caller that continues with
+ * ordinary reads and writes meets any error there. A thread of Node's pool waits for the disk, but nothing waits for
+ * the client.
  *
- * The descriptor of the socket is duplicated before the call returns, as its number may be another's by the time that the thread has its turn.
+ * The socket's descriptor is duplicated before the call returns, because its number may be reused by the time the
+ * thread runs.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -30,7 +33,7 @@ typedef struct {
 
 static bool may_go_on(ssize_t count) { return count > 0 || (count < 0 && errno == EINTR); }
 
-/* In a thread. Node ignores SIGPIPE, which sendfile gives where the client is gone. */
+/* Runs in a pool thread. sendfile raises SIGPIPE if the client is gone, but Node ignores that signal. */
 static void run(napi_env env, void *data) {
   (void)env;
   sending *s = data;
@@ -86,7 +89,7 @@ static napi_value begin(napi_env env, napi_callback_info info) {
   if (s == NULL) return refuse(env, "out of memory");
   *s = (sending){.file = file, .position = position, .length = (size_t)length, .head_length = head_length};
   if (head_length > 0) memcpy(s->head, head, head_length);
-  /* Where there is none left the thread sends nothing. */
+  /* If no descriptor is left, the thread sends nothing. */
   s->socket = fcntl(socket, F_DUPFD_CLOEXEC, 0);
   if (napi_create_string_utf8(env, "sendfile", NAPI_AUTO_LENGTH, &name) != napi_ok ||
       napi_create_promise(env, &s->deferred, &promise) != napi_ok ||
@@ -101,7 +104,7 @@ static napi_value begin(napi_env env, napi_callback_info info) {
 
 NAPI_MODULE_INIT() {
   napi_value send;
-  /* `lent-files.ts` goes by what the page cache does with these. */
+  /* `lent-files.ts` relies on how the page cache behaves with 4 KiB pages. */
   if (sysconf(_SC_PAGESIZE) != 4096) return refuse(env, "pages of this machine are not of 4 KiB");
   napi_create_function(env, "send", NAPI_AUTO_LENGTH, begin, NULL, &send);
   napi_set_named_property(env, exports, "send", send);

@@ -1,15 +1,18 @@
-/** Sends bytes of files to sockets without a copy in this process, which Node has no way to: the add-on `send-file.c`. */
+/**
+ * Loads the add-on `send-file.c`, which sends bytes of files to sockets without copying them into this process. Node
+ * has no API for that.
+ */
 import { readFile } from 'node:fs/promises'
 import type { SendFile } from '../disk/lent-files.ts'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
 
-/** Null where it cannot be had. */
+/** Returns null if the add-on is unavailable. */
 export async function loadSendFile(options: LoadOptions): Promise<SendFile | null> {
   const loaded = await loadAddOn<{ send: SendFile }>({ name: 'send-file', trial }, options)
   return loaded?.exports.send ?? null
 }
 
-/** The child sends a stretch of the source behind a head to its standard output, which is a socket. */
+/** The self-test sends a head and a range of the source file to its standard output, which is a socket. */
 async function trial(source: string) {
   const [head, position, length] = ['head ', 3, 4_000]
   const program = `

@@ -1,10 +1,11 @@
 /*
- * How Linux shares a processor between a thread and others (sched_setattr(2)), for Node. `time-slices.ts` loads it.
+ * Sets a thread's time slice and scheduling policy on Linux (sched_setattr(2)), for Node. `time-slices.ts` loads it.
  *
  *   ask(thread, sliceNs, yields): boolean
  *
- * `yields`: by so much its nice value rises, and above 0 it is batch work, which takes nobody's processor when it wakes up. False, and nothing is
- * changed, for a thread that is gone, and for one that somebody has given another policy than the ordinary one.
+ * `yields` is added to the thread's nice value. If it is above 0, the thread also gets the batch policy, so it preempts
+ * no other thread when it wakes up. Returns false, and changes nothing, if the thread is gone or already has a policy
+ * other than the default.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -16,7 +17,7 @@
 
 enum { ORDINARY = 0, BATCH = 3 };
 
-/* The kernel's first `struct sched_attr`; most C libraries have none. */
+/* The first version of the kernel's `struct sched_attr`, which most C libraries do not declare. */
 typedef struct {
   uint32_t size, policy;
   uint64_t flags;

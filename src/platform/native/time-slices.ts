@@ -1,19 +1,26 @@
 /**
- * Has the threads that a record goes through get a processor as soon as they wake up, by the add-on `time-slices.c`. Linux lets the thread with the
- * shorter slice go first; with equal ones a record waits for up to a tick, 4 ms, at each thread, while V8 compiles or collects beside it. Nobody gets
- * more of the processors by that (`docs/internals/decisions/0035-records-have-short-time-slices.md`).
+ * Requests short scheduler time slices for the threads on the write path, through the add-on `time-slices.c`, so that
+ * they get a CPU as soon as they wake up. Linux runs the thread with the shorter slice first. With equal slices, a
+ * record can wait one scheduler tick (4 ms) at each thread while V8 compiles or collects garbage. No thread gets a
+ * larger share of CPU time this way (`docs/internals/decisions/0035-records-have-short-time-slices.md`).
  */
 import { readdir, readFile } from 'node:fs/promises'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
 
-/** The least and the most that Linux takes, from 6.12 on; older ones pass over it. */
+/** The shortest and the longest slice that Linux accepts since 6.12. Older kernels ignore the setting. */
 const sliceNs = { short: 100_000, long: 100_000_000 }
-/** A third of what others get: a collection waits for these threads, and so does the end of a killed process. */
+/**
+ * The nice increment for V8's worker threads, which gives them a third of a normal thread's CPU share. It is no higher
+ * because garbage collection waits for these threads, and so does the exit of a killed process.
+ */
 const v8Yields = 5
 
 type Ask = (thread: number, sliceNs: number, yields: number) => boolean
 
-/** Whether it could be asked for. Threads that begin later have the slice of the one that starts them. */
+/**
+ * Returns whether the time slices could be requested. A thread created later inherits the slice of the thread that
+ * creates it.
+ */
 export async function askForSlices(options: LoadOptions): Promise<boolean> {
   const loaded = await loadAddOn<{ ask: Ask }>({ name: 'time-slices', trial }, options)
   if (loaded === null) return false

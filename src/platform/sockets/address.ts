@@ -1,4 +1,4 @@
-/** Host and port as people write them and as sockets report them. */
+/** Parses and formats host and port, as users write them and as sockets report them. */
 import { isIPv4, isIPv6 } from 'node:net'
 
 export interface Address {
@@ -7,7 +7,7 @@ export interface Address {
   readonly port: number
 }
 
-/** `host:port` with a port that clients can connect to; null for anything else. */
+/** Parses `host:port`. Returns null if the text is malformed or the port is not between 1 and 65535. */
 export function parseAddress(text: string): Address | null {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:[\]/]+)):(\d{1,5})$/.exec(text)
   const [, v6, plain, digits] = match ?? []
@@ -21,19 +21,25 @@ export function addressText({ host, port }: Address): string {
   return isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Whether only this machine reaches it. A name other than `localhost` may resolve to anything, so it does not count. */
+/**
+ * Whether the host is reachable only from this machine. A name other than `localhost` could resolve to any address, so
+ * it does not count.
+ */
 export function isLoopback(host: string): boolean {
   if (isIPv4(host)) return host.startsWith('127.')
   return host.toLowerCase() === 'localhost' || host === '::1'
 }
 
-/** A socket bound to both families reports IPv4 peers as `::ffff:1.2.3.4`, which no client could be told. */
+/**
+ * Unwraps an IPv4-mapped address. A dual-stack socket reports IPv4 peers as `::ffff:1.2.3.4`, a form that cannot be
+ * advertised to clients.
+ */
 export function plainHost(host: string): string {
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(host)?.[1]
   return mapped ?? host
 }
 
-/** An address in the form in which Java prints it, and so Kafka tells it: `/192.0.2.1`, `/2001:db8:0:0:0:0:0:1`. */
+/** Formats an address as Java prints it, and therefore as Kafka reports it: `/192.0.2.1`, `/2001:db8:0:0:0:0:0:1`. */
 export function kafkaHost(host: string): string {
   if (!isIPv6(host)) return `/${host}`
   const [address = '', zone] = host.split('%')

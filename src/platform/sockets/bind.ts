@@ -1,22 +1,25 @@
 /**
- * Takes one port on every address of a host: `localhost` is 127.0.0.1 and ::1, because clients resolve it to either. What
- * cannot be had is said as `LISTEN`, with what to do about it.
+ * Binds one port on every address of a host. `localhost` is bound on both 127.0.0.1 and ::1, because clients may
+ * resolve it to either. A failure throws `LISTEN`, with advice on how to fix it.
  */
 import type { AddressInfo, Server } from 'node:net'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { type Address, addressText } from './address.ts'
 
-/** How often a free port of one family may turn out to be taken in the other. */
+/** Attempts to find a free port. A port that is free on IPv4 may turn out to be in use on IPv6. */
 const portAttemptsMax = 20
 
-/** Connections that the system keeps until they are accepted, where it allows so many. Who comes beyond that is not heard for a second. */
+/**
+ * The listen backlog, if the system allows one this large. A client that connects while the backlog is full is delayed
+ * by a second.
+ */
 const waitingMax = 4096
 
 export interface WantedPort {
   readonly host: string
-  /** 0 for a free one. */
+  /** 0 selects any free port. */
   readonly port: number
-  /** The option that the port comes from, for the text of an error. */
+  /** The name of the option that set the port, for error messages. */
   readonly portOption: string
 }
 
@@ -38,12 +41,12 @@ export async function bind<S extends Server>(options: BindOptions<S>): Promise<S
   }
 }
 
-/** Whether somebody else listens where we would. */
+/** Whether binding failed because the port is already in use. */
 export function isTaken(error: unknown): boolean {
   return error instanceof TidelogError && systemCode(error.cause) === 'EADDRINUSE'
 }
 
-/** A machine may have only one of the two families. */
+/** Binds both loopback addresses. The machine may have only IPv4 or only IPv6. */
 async function bindLoopback<S extends Server>(options: BindOptions<S>): Promise<S[]> {
   const v4 = await listenIfPresent({ ...options, host: '127.0.0.1' })
   try {

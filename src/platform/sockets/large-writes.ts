@@ -1,8 +1,9 @@
 /**
- * Long answers out of memory, as consumers get them that are behind, on their way to the client's socket; and objects on theirs to a store.
+ * Writes large in-memory payloads to a socket: responses to lagging consumers, and uploads to the object store.
  *
- * The system copies whatever it is given at once, which takes milliseconds for some megabytes, and nobody else is served meanwhile. So they go in
- * pieces, which have short turns: those of all connections together.
+ * The kernel copies everything that one write passes to it. For a few megabytes that takes milliseconds, during which
+ * no other client is served. So the payload is written in pieces. All connections share one `ShortTurns`, which yields
+ * to the event loop between short bursts of pieces.
  */
 
 import type { Writable } from 'node:stream'
@@ -13,19 +14,22 @@ import { bulkPieceBytes, smallPieceBytes } from '../disk/single-records.ts'
 import { nextTurn } from '../real-time.ts'
 
 const turns = new ShortTurns(nodeClock, async () => {
-  // The first may come before the event loop has looked at sockets.
+  // Yield twice: the first callback may run before the event loop has polled the sockets.
   for (let turn = 0; turn < 2; turn++) await nextTurn()
 })
 
 export const isLong = ({ length }: Rope): boolean => length > smallPieceBytes && length > bulkPieceBytes()
 
-/** Resolves to whether the kernel has taken all of it; `moved` is called whenever it has taken something. Nobody else writes meanwhile. */
+/**
+ * Resolves to whether the kernel accepted the whole payload. Calls `moved` after each accepted piece. The caller must
+ * not write to the socket meanwhile.
+ */
 export async function sendLong(socket: Writable, answer: Rope, moved: () => void): Promise<boolean> {
   try {
     for (let at = 0; at < answer.length; ) {
       const { chunks, length } = sliceRope(answer, at, Math.min(at + bulkPieceBytes(), answer.length))
       at += length
-      // Within the turn it is only begun: a client may take its time.
+      // Only start the write inside `turns.run`, and await it outside: the client may be slow to read.
       const { taken } = await turns.run(() => ({ taken: written(socket, chunks) }))
       await taken
       moved()
@@ -36,7 +40,7 @@ export async function sendLong(socket: Writable, answer: Rope, moved: () => void
   }
 }
 
-/** Resolves when the kernel has taken them, and all that was written before. */
+/** Resolves when the kernel has accepted `chunks` and everything written before them. */
 export function written(socket: Writable, chunks: readonly Buffer[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const last = chunks.findLastIndex(({ length }) => length > 0)

@@ -1,34 +1,38 @@
 /**
- * Sockets that are read into one piece of memory, the same for all of them. By default Node makes a new buffer for each read, and
- * a broker that is sent hundreds of megabytes a second then spends more time on getting rid of them than on anything else.
+ * Reads all sockets into one shared buffer. By default Node allocates a new buffer for each read. A broker that
+ * receives hundreds of megabytes a second then spends more time collecting these buffers than on anything else.
  *
- * Node has a public way to it for sockets that a program connects (`onread`), none for those that a server accepts. There the
- * same option is given to a second socket around the accepted connection's handle. Where this is not the Node that we know,
- * the accepted socket is left as it is: it works the same, and costs more.
+ * Node has a public option for this (`onread`) for outgoing sockets, but none for sockets that a server accepts. For
+ * those, the option is given to a second socket that wraps the accepted connection's handle. If Node's internals are
+ * not as expected, the accepted socket is used unchanged: it behaves the same but is slower.
  */
 import { connect, type OnReadOpts, Socket } from 'node:net'
 import { setImmediate } from '../real-time.ts'
 import type { Address } from './address.ts'
 
-/** What the kernel has for us is often more than a buffer of Node's (64 KiB) takes. */
+/** The kernel often has more data ready than fits into Node's default buffer of 64 KiB. */
 const sharedBytes = 256 * 1024
 
 let shared: Buffer | null = null
 
-/** What we know of Node's sockets beyond their documentation. */
+/** The undocumented internals of Node's sockets that this file relies on. */
 interface Accepted {
   _handle: { useUserBuffer?(buffer: Uint8Array): void } | null
 }
 
 interface SharedReadOptions {
   readonly allowHalfOpen: boolean
-  /** Asked after each read: where the next one goes, if not into the shared memory. It stays there until that has happened. */
+  /**
+   * Called after each read. Returns the buffer for the next read, or null for the shared buffer. The returned buffer
+   * must stay valid until that read has happened.
+   */
   readonly room: () => Buffer | null
 }
 
 /**
- * The socket to use in place of one that a server has accepted and paused (`pauseOnConnect`). Its `data` events give memory that
- * holds something else as soon as the last listener has returned, or the room that was offered.
+ * Returns the socket to use in place of one that a server has accepted and paused (`pauseOnConnect`). Its `data` events
+ * pass either the buffer that `room` returned, or the shared buffer, which is reused as soon as the last event listener
+ * returns.
  */
 export function withSharedReads(accepted: Socket, { allowHalfOpen, room }: SharedReadOptions): Socket {
   const inside = accepted as unknown as Accepted
@@ -45,15 +49,15 @@ export function withSharedReads(accepted: Socket, { allowHalfOpen, room }: Share
 }
 
 /**
- * The same for a socket inside TLS, which stays the one that it is. OpenSSL gives 16 KiB at a time, and each would be a buffer of its own: to
- * make and to collect them costs more than to decrypt them.
+ * Like `withSharedReads`, for a TLS socket, which is modified in place. OpenSSL returns 16 KiB at a time, and Node
+ * would allocate a buffer for each piece. Allocating and collecting these buffers costs more than the decryption.
  */
 export function shareReadsOfTls(socket: Socket, room: () => Buffer | null): void {
   const names = new Map(Object.getOwnPropertySymbols(socket).map(symbol => [symbol.description, symbol]))
   const [current, onRead, next] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map(name => names.get(name))
   const handle = (socket as unknown as Accepted)._handle
   const isKnown = current !== undefined && onRead !== undefined && next !== undefined
-  // What has come already stands in the stream, before what is read now.
+  // Do not switch if the stream has buffered data: that data must be delivered before any new read.
   if (!isKnown || typeof handle?.useUserBuffer !== 'function' || socket.readableLength > 0) return
   const { buffer, callback } = gatheredReads(room, socket)
   const first = buffer()
@@ -62,8 +66,9 @@ export function shareReadsOfTls(socket: Socket, room: () => Buffer | null): void
 }
 
 /**
- * Pieces that are decrypted into a room become one `data` event, when the room is full or at the end of the event loop's turn. A room is part of
- * one frame, so no request waits for that.
+ * Merges the pieces that are decrypted into a buffer from `room` into one `data` event. The event is emitted when that
+ * buffer is full, or at the end of the event loop iteration. The buffer holds part of a single frame, so no complete
+ * request is delayed.
  */
 function gatheredReads(room: () => Buffer | null, socket: Socket) {
   shared ??= Buffer.allocUnsafeSlow(sharedBytes)
@@ -101,13 +106,13 @@ function gatheredReads(room: () => Buffer | null, socket: Socket) {
   }
 }
 
-/** The same for a connection that this process makes. */
+/** Like `withSharedReads`, for an outgoing connection. */
 export function connectWithSharedReads(address: Address, room: () => Buffer | null): Socket {
   const socket: Socket = connect({ ...address, noDelay: true, onread: sharedReads(room, () => socket) })
   return socket
 }
 
-/** For a socket that is about to be connected. */
+/** The `onread` option for a socket that is about to connect. */
 export function sharedReads(room: () => Buffer | null, socket: () => Socket): OnReadOpts {
   shared ??= Buffer.allocUnsafeSlow(sharedBytes)
   const others = shared

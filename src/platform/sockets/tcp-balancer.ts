@@ -1,4 +1,7 @@
-/** One address for the nodes of a cluster on this machine: each connection goes to the next node that accepts it. */
+/**
+ * A TCP load balancer that gives the nodes of a local cluster one address. Connections go round-robin to the next node
+ * that accepts them.
+ */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import type { Address } from './address.ts'
 import { bind, type WantedPort } from './bind.ts'
@@ -7,19 +10,19 @@ import { bind, type WantedPort } from './bind.ts'
 const socketOptions = { allowHalfOpen: true, noDelay: true } as const
 
 export class TcpBalancer implements AsyncDisposable {
-  /** Asked for each connection. A client that none of them accepts is disconnected. */
+  /** Called for each new connection. The client is disconnected if no target accepts it. */
   targets: () => readonly Address[] = () => []
   readonly #sockets = new Set<Socket>()
   #servers: readonly Server[] = []
   #port = 0
   #connections = 0
 
-  /** Throws `LISTEN` where the port is not available. */
+  /** Throws `LISTEN` if the port is not available. */
   static async open(wanted: WantedPort): Promise<TcpBalancer> {
     const balancer = new TcpBalancer()
     const server = () => createServer(socketOptions, client => balancer.#accept(client))
     balancer.#servers = await bind({ ...wanted, server })
-    // A failed accept, as without file descriptors, concerns one client only.
+    // A failed accept, for example when file descriptors run out, affects only that client.
     for (const each of balancer.#servers) each.on('error', () => {})
     balancer.#port = (balancer.#servers[0]!.address() as AddressInfo).port
     return balancer
@@ -48,7 +51,7 @@ export class TcpBalancer implements AsyncDisposable {
     node.once('close', tryNext).once('connect', () => {
       if (client.destroyed) return void node.destroy()
       node.off('close', tryNext)
-      // What was read from one side is still written to the other.
+      // When one side closes, data already read from it is still written to the other side.
       client.once('close', () => node.destroySoon()).pipe(node)
       node.once('close', () => client.destroySoon()).pipe(client)
     })

@@ -1,8 +1,10 @@
 /**
- * What a store can do is tried, not believed. Some that speak S3 answer a list with what was there a while ago, or let two succeed who
- * both ask for a new object: neither shows until records are lost by it.
+ * Tests the guarantees of an object store instead of assuming them. Some S3-compatible stores return stale listings, or
+ * let two conditional puts of the same new key both succeed. Neither defect would otherwise show until it loses
+ * records.
  *
- * Everything lies in a folder of its own and is removed at the end. Some stores allow one write a second to a key, so no object is replaced.
+ * The test objects are in a folder of their own and are deleted at the end. No object is overwritten, because some
+ * stores allow only one write per second to a key.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -26,7 +28,7 @@ export type StoreTry = 'reads back' | 'checks sums' | 'short ends' | 'only new' 
 export interface Finding {
   readonly what: StoreTry
   readonly isGood: boolean
-  /** What follows from it. */
+  /** The result and its consequence, as a sentence for the operator. */
   readonly sentence: string
 }
 
@@ -35,11 +37,11 @@ const endBytes = 65_536
 export async function checkStore(store: ObjectStore, pause: Sleep = realPause): Promise<Finding[]> {
   const trial = new Trial(store, pause, ask => patiently(ask, pause))
   try {
-    // In order: what does not read back cannot be judged by reading.
+    // This check comes first: the others depend on reading back what was written.
     const readsBack = await trial.readsBack()
     if (!readsBack.isGood) return [readsBack]
     const findings = [readsBack, await trial.checksSums(), await trial.shortEnds(), await trial.onlyNew()]
-    // In this order, too: versioning shows in the response to a delete.
+    // The order matters here too: versioning is detected from the response to a delete.
     return [...findings, await trial.deletes(), trial.noVersions()]
   } finally {
     await trial.cleanUp().catch(() => undefined)
@@ -47,8 +49,8 @@ export async function checkStore(store: ObjectStore, pause: Sleep = realPause): 
 }
 
 /**
- * The first of these tries: what every use of a store rests on. Rejects with what the store says, or why it cannot be used. A start decides
- * for itself whether to try again.
+ * Runs only the read-after-write check, which every use of a store depends on. Rejects with the store's error, or with
+ * the reason why the store is unusable. Does not retry: the broker's startup code decides that.
  */
 export async function checkReadsBack(store: ObjectStore, pause: Sleep = realPause): Promise<void> {
   const trial = new Trial(store, pause, ask => ask())
@@ -75,7 +77,7 @@ class Trial {
 
   async readsBack(): Promise<Finding> {
     const bad = (what: string) => finding('reads back', false, `it cannot be used: ${what}`)
-    // The second key comes first in a list, so the same list has to change.
+    // The second key sorts before the first, so the same list request must return a different result.
     for (const [name, text] of Object.entries({ b: 'first', a: 'second, and longer' })) {
       const key = this.#keyOf(name)
       await this.#put(key, text)

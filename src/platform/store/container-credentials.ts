@@ -1,6 +1,7 @@
 /**
  * `credentials=container`: the role of an ECS task (`AWS_CONTAINER_CREDENTIALS_RELATIVE_URI`) or of EKS Pod Identity
- * (`AWS_CONTAINER_CREDENTIALS_FULL_URI` with `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE`). An agent on the host gives its credentials.
+ * (`AWS_CONTAINER_CREDENTIALS_FULL_URI` with `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE`). An agent on the host supplies
+ * the role's credentials.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -30,7 +31,7 @@ export function credentialsOfContainer(environment: Environment, clock: Clock): 
     const fields = fieldsOf(text)
     const credentials = status === 200 ? credentialsInJson(fields, 'Token') : null
     if (credentials !== null) return credentials
-    // The agent of ECS explains itself in JSON, that of EKS in plain text.
+    // The ECS agent reports errors in JSON, and the EKS agent in plain text.
     const reason = ['code', 'Code', 'message', 'Message'].flatMap(name => fields[name] ?? []).join(': ')
     throw endpoint.refusal(status, reason || text.trim(), token)
   }, clock)

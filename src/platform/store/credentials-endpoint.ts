@@ -1,4 +1,7 @@
-/** An HTTP service that gives the credentials of a role for a token: STS, or the agent beside a container. No redirect is followed. */
+/**
+ * A client for an HTTP service that exchanges a token for a role's credentials: STS, or a container's credentials
+ * agent. It follows no redirects.
+ */
 import * as http from 'node:http'
 import * as https from 'node:https'
 import { TidelogError } from '../../base/errors.ts'
@@ -27,7 +30,7 @@ export class CredentialsEndpoint {
     this.#clock = clock
   }
 
-  /** A POST if there is a body. Rejects with `STORE_BUSY` where no response comes. */
+  /** Sends a POST if there is a body, and a GET otherwise. Rejects with `STORE_BUSY` if no response arrives. */
   async request(headers: Readonly<Record<string, string>>, body?: string): Promise<CredentialsResponse> {
     const [url, proxy] = [this.#url, this.#proxy]
     const agent = agentFor(url, proxy, { timeout: requestMsMax })
@@ -52,7 +55,10 @@ export class CredentialsEndpoint {
     }
   }
 
-  /** For a response without credentials. The body of a success is never quoted: it may hold a part of them. */
+  /**
+   * Builds the error for a response without credentials. The body of a successful response is never quoted, because it
+   * may contain partial credentials.
+   */
   refusal(status: number, reason: string, token: string): TidelogError {
     const code = status === 429 || status >= 500 ? 'STORE_BUSY' : 'STORE_DENIED'
     const what = status < 300 ? 'sent no credentials' : `refused: ${printable(reason, [token])}`

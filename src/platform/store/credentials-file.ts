@@ -1,7 +1,7 @@
 /**
- * Keys out of a file as Amazon's tools have it (`AWS_SHARED_CREDENTIALS_FILE`, and the profile `AWS_PROFILE` in it). It is read again and
- * again, so that whoever changes the keys there need not start the broker anew. Instead of keys a profile may name a program that prints
- * them (`credential_process`), which is how the keys of an EC2 instance's role get here.
+ * Reads keys from an AWS shared credentials file (`AWS_SHARED_CREDENTIALS_FILE`, profile `AWS_PROFILE`). The file is
+ * re-read regularly, so an operator can rotate the keys without restarting the broker. Instead of keys, a profile may
+ * name a program that prints them (`credential_process`). That is how the broker gets the keys of an EC2 instance role.
  */
 import { execFile } from 'node:child_process'
 import { TidelogError } from '../../base/errors.ts'
@@ -19,12 +19,12 @@ import {
   readName,
 } from './credentials.ts'
 
-/** The file is looked at no more often. */
+/** How long keys read from the file are cached. */
 const lookMs = 1_000
 const programMsMax = 30_000
 const programBytesMax = 64 * 1024
 
-/** Rejects with `CONFIG` where the file has nothing to begin with. */
+/** Rejects with `CONFIG` if the first read of the file finds neither keys nor a program. */
 export async function credentialsOfFile(environment: Environment, clock: Clock): Promise<CredentialSource> {
   const names = demandNames(environment, ['AWS_SHARED_CREDENTIALS_FILE'], 'credentials=file')
   const path = names.AWS_SHARED_CREDENTIALS_FILE
@@ -53,7 +53,7 @@ async function readProfile(path: string, profile: string): Promise<ReadonlyMap<s
   return found
 }
 
-/** Sections with names and values; lines that say something else are passed over, as Amazon's tools do. */
+/** Parses sections of `name = value` lines. Other lines are ignored, as Amazon's tools do. */
 export function parseProfiles(text: string): ReadonlyMap<string, ReadonlyMap<string, string>> {
   const profiles = new Map<string, Map<string, string>>()
   let current: Map<string, string> | undefined
@@ -83,8 +83,8 @@ function keysOf(
 }
 
 /**
- * What it prints is told to nobody, whatever goes wrong. It is not told of the file that names it: Amazon's own command line would ask for it
- * there again.
+ * Runs `credential_process`. Its output never appears in an error. The variables that name the credentials file and
+ * profile are removed from its environment, because the AWS CLI would find `credential_process` there and run it again.
  */
 async function runProgram(command: string): Promise<LoadedCredentials> {
   const [file, flag] = process.platform === 'win32' ? ['cmd.exe', '/c'] : ['/bin/sh', '-c']

@@ -1,8 +1,9 @@
 /**
- * Where the credentials for an S3 server come from: the environment, or the source that the store's URL names with `credentials=`. There is
- * no chain of defaults, so no file or address is tried that the operator did not ask for.
+ * Sources of credentials for an S3 server: the environment, or the source that the store's URL names with
+ * `credentials=`. There is no default provider chain, so the broker tries no file or address that the operator did not
+ * configure.
  *
- * Temporary credentials are renewed before they expire; requests use the old ones meanwhile.
+ * Temporary credentials are renewed before they expire. Requests use the old ones during the renewal.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -16,18 +17,21 @@ export interface Credentials {
 export type Environment = Readonly<Record<string, string | undefined>>
 
 export interface CredentialSource {
-  /** Rejects with `STORE_DENIED` where there are none now, or with `STORE_BUSY` where their source is unavailable. */
+  /**
+   * Rejects with `STORE_DENIED` if there are currently no credentials, or with `STORE_BUSY` if their source is
+   * unavailable.
+   */
   current(): Credentials | Promise<Credentials>
 }
 
 export interface LoadedCredentials extends Credentials {
-  /** By the machine's clock; infinite where they do not end. */
+  /** The expiry time by the local clock. Infinite if the credentials do not expire. */
   readonly endMs: number
 }
 
-/** So long before their end keys are asked for anew, or from the middle of a shorter life on. */
+/** Credentials are renewed this long before they expire, or halfway through their validity if that is later. */
 const earlyMsMax = 5 * 60_000
-/** After a failure the next attempt is not made before. */
+/** The backoff after a failed renewal. */
 const againMs = 1_000
 
 export function credentialsIn(environment: Environment): CredentialSource {
@@ -56,7 +60,7 @@ function roleHint(environment: Environment): string {
 
 export const readName = (environment: Environment, name: string): string => (environment[name] ?? '').trim()
 
-/** Of names that a source cannot do without. */
+/** Reads the environment variables that a source requires. Throws `CONFIG` if any is missing. */
 export function demandNames<Name extends string>(
   environment: Environment,
   names: readonly Name[],
@@ -68,7 +72,7 @@ export function demandNames<Name extends string>(
   return Object.fromEntries(names.map(name => [name, readName(environment, name)])) as Record<Name, string>
 }
 
-/** The fields of a JSON object; none for any other text. */
+/** Parses a JSON object. Returns an empty object for any other text. */
 export function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(text)
@@ -78,7 +82,10 @@ export function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   }
 }
 
-/** As a `credential_process` or a container's agent writes them; these differ in the name of the session token. */
+/**
+ * Parses the JSON of a `credential_process` or of a container's agent. The two differ only in the field name of the
+ * session token.
+ */
 export function credentialsInJson(
   fields: Readonly<Record<string, unknown>>,
   tokenName: 'SessionToken' | 'Token',
@@ -90,14 +97,16 @@ export function credentialsInJson(
   return { accessKeyId: AccessKeyId, secretAccessKey: SecretAccessKey, sessionToken, endMs }
 }
 
-/** Keys that end. `load` says in its errors what went wrong, and nothing secret. */
+/**
+ * Caches expiring credentials and renews them. The errors of `load` must explain the failure and contain no secrets.
+ */
 export class RenewedCredentials implements CredentialSource {
   readonly #load: () => Promise<LoadedCredentials>
   readonly #clock: Clock
   #loaded: LoadedCredentials | null = null
   #renewAtMs = Number.NEGATIVE_INFINITY
   #loading: Promise<LoadedCredentials> | null = null
-  /** Of the last attempt. */
+  /** The error of the last failed renewal. */
   #failure: TidelogError | null = null
 
   constructor(load: () => Promise<LoadedCredentials>, clock: Clock) {
@@ -133,7 +142,7 @@ export class RenewedCredentials implements CredentialSource {
     const settled = () => {
       this.#loading = null
     }
-    // Who has keys that still hold does not wait for it.
+    // Callers do not wait for the renewal while the old credentials are still valid.
     loading.then(settled, settled)
   }
 }

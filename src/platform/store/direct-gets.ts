@@ -1,11 +1,13 @@
 /**
- * Gets of long stretches, whose bytes are read from the socket to where they stay. Node's HTTP client makes new memory for every 64 KiB
- * of an answer and copies them there, which costs more than all else that a reader of old records does.
+ * Large ranged GETs that read from the socket directly into their final buffers. Node's HTTP client allocates a buffer
+ * for every 64 KiB of a response and copies into it. That costs more than everything else involved in reading old
+ * records.
  *
- * Only the answer that is hoped for is understood: 206, and as many bytes as were asked for. Of any other nothing is taken; Node's client
- * asks again, and has all gets to itself for a while, so that a store in trouble is not asked twice for everything.
+ * Only the expected response is handled: status 206 with exactly the requested length. Any other response is discarded,
+ * and the request is repeated with Node's client. All GETs then use Node's client for a while, so that a struggling
+ * store does not get every request twice.
  *
- * Whoever asks bounds how many are under way.
+ * The caller limits the number of requests in flight.
  */
 
 import { connect as connectPlain, isIP, type Socket } from 'node:net'
@@ -21,7 +23,7 @@ import { SilenceTimer } from './time-limit.ts'
 export interface DirectGet {
   readonly url: URL
   readonly headers: Readonly<Record<string, string>>
-  /** Their lengths; each gets memory of its own. */
+  /** The lengths of the pieces to read. Each piece gets its own buffer. */
   readonly pieces: readonly number[]
   readonly silenceMsMax: number
   readonly doing: string
@@ -29,12 +31,12 @@ export interface DirectGet {
 
 export interface DirectAnswer {
   readonly headers: Readonly<Record<string, string>>
-  /** Held for whoever asked. */
+  /** Pooled buffers, whose ownership passes to the caller. */
   readonly memory: readonly PooledBuffer[]
 }
 
 const headBytesMax = 16 * 1024
-/** For so long Node's client asks alone after another answer than the one that is hoped for. */
+/** After an unexpected response, all GETs use Node's client for this long. */
 const otherwiseMs = 10_000
 const idleConnectionsMax = 16
 
@@ -42,7 +44,7 @@ export class DirectGets {
   readonly #pool: BufferPool
   readonly #clock: Clock
   readonly #idleMsMax: number
-  /** The longest idle first. */
+  /** Ordered by idle time, longest first. */
   readonly #idle: Connection[] = []
   #otherwiseUntilMs = Number.NEGATIVE_INFINITY
   #isClosed = false
@@ -53,12 +55,12 @@ export class DirectGets {
     this.#idleMsMax = idleMsMax
   }
 
-  /** Null where Node's client has to ask. */
+  /** Returns null if the caller must send the request with Node's HTTP client instead. */
   async get(wanted: DirectGet): Promise<DirectAnswer | null> {
     if (this.#clock.monotonicMs() < this.#otherwiseUntilMs) return null
     const kept = this.#idle.pop()
     let answer: Outcome = kept === undefined ? 'nothing' : await this.#ask(kept, wanted)
-    // A server may close a kept connection in the very moment in which it is used again.
+    // Retry on a new connection: the server may close a keep-alive connection just as it is reused.
     if (answer === 'nothing') answer = await this.#ask(new Connection(wanted.url), wanted)
     if (answer === 'nothing') throw failureOf(new Error('the response was truncated'), true, wanted.doing)
     if (answer === 'another') {
@@ -86,7 +88,7 @@ export class DirectGets {
   }
 }
 
-/** `nothing`: the connection ended before any byte of an answer. */
+/** `another`: an unexpected response. `nothing`: the connection closed before the first byte of a response. */
 type Outcome = DirectAnswer | 'another' | 'nothing'
 
 interface Expected {
@@ -100,16 +102,16 @@ interface Expected {
 class Connection {
   readonly #socket: Socket
   #isConnected = false
-  /** No answer is under way, and none was cut short. */
+  /** Whether the connection can be reused: no response was left partly read. */
   isUsable = true
   #expected: Expected | null = null
   #head: Buffer = Buffer.alloc(0)
   #headers: Record<string, string> | null = null
   #memory: PooledBuffer[] = []
-  /** Of `#memory`: the piece that is being filled, and how far. */
+  /** The index of the buffer in `#memory` that is being filled, and the number of bytes in it so far. */
   #piece = 0
   #filled = 0
-  /** Read since others had their last turn. */
+  /** Bytes read since this connection last yielded to the event loop. */
   #turnBytes = 0
   #restTimer: Timer | null = null
   #onGone = () => {}
@@ -158,7 +160,7 @@ class Connection {
     }
   }
 
-  /** Kept for the next request. */
+  /** Keeps the connection open for the next request, for up to `idleMs`. */
   rest(clock: Clock, idleMs: number, onGone: () => void): void {
     this.#socket.unref()
     this.#onGone = onGone
@@ -171,7 +173,7 @@ class Connection {
     this.#socket.destroy()
   }
 
-  /** Where the next bytes belong; null for the beginning of an answer. */
+  /** The destination of the next body bytes. Null until the response headers have been read. */
   #room(): Buffer | null {
     return this.#memory[this.#piece]?.bytes.subarray(this.#filled, this.#expected?.pieces[this.#piece]) ?? null
   }
@@ -185,7 +187,7 @@ class Connection {
     if (this.#turnBytes >= smallPieceBytes && areSingleRecordsAwaited()) this.#letOthersGo()
   }
 
-  /** Left to itself, the event loop reads a socket 32 times in a row, if that has so much. */
+  /** Pauses for one event loop iteration. Otherwise the loop reads a busy socket up to 32 times in a row. */
   #letOthersGo(): void {
     this.#turnBytes = 0
     this.#socket.pause()
@@ -196,7 +198,7 @@ class Connection {
     const all = this.#head.length === 0 ? bytes : Buffer.concat([this.#head, bytes])
     const end = all.indexOf('\r\n\r\n')
     if (end < 0 && all.length <= headBytesMax) {
-      // The memory under what comes is used again.
+      // Copy, because the read buffer is reused.
       this.#head = Buffer.from(all)
       return
     }
@@ -236,7 +238,7 @@ class Connection {
     settle?.(outcome)
   }
 
-  /** Memory that was being filled is left to the garbage collector. */
+  /** Resets the response state. Partly filled buffers are left to the garbage collector. */
   #endAnswer(): Expected | null {
     const expected = this.#expected
     this.#expected = null
@@ -259,7 +261,10 @@ class Connection {
   }
 }
 
-/** Names in small letters; null where it is not the answer that is hoped for. */
+/**
+ * Parses the response headers, with names in lowercase. Returns null if the status is not 206, a header is malformed or
+ * a transfer encoding is used.
+ */
 function readHead(text: string): Record<string, string> | null {
   const [status = '', ...lines] = text.split('\r\n')
   if (!/^HTTP\/1\.1 206\b/.test(status)) return null

@@ -1,9 +1,12 @@
 /**
- * A plain folder as an object store: one file for each object, under its key.
+ * An object store backed by a plain folder, with one file for each object at the path of its key.
  *
- * An object is there whole or not at all: it is written under a name of its own in `.unfinished`, synced, and then linked to its key,
- * which fails where that is taken. The folder may be away for a time, as a mounted volume is; it is never made anew then, since what
- * looked like an empty store would have lost everything. Nor does the empty mount point pass for one, as `.unfinished` is missing there.
+ * Puts are atomic. The object is written to a temporary file in `.unfinished`, synced, and then linked to its key. The
+ * link fails if the key exists.
+ *
+ * The folder may be unavailable for a time, as when a volume is unmounted. It is never recreated then, because it would
+ * look like a store that has lost all its objects. An empty mount point is not mistaken for an empty store either,
+ * because it has no `.unfinished`.
  */
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, link, mkdir, open, readdir, rename, rmdir, stat, unlink } from 'node:fs/promises'
@@ -18,7 +21,7 @@ import { checkKey, listedMax, removedMax } from './keys.ts'
 import { type TimeLimits, withinTime } from './time-limit.ts'
 
 const unfinished = '.unfinished'
-/** What a killed process left there. No put takes so long. */
+/** Temporary files older than this were left by a killed process. No put takes so long. */
 const leftoverMsMin = 24 * 3_600_000
 const folderIsGone = 'the folder is gone'
 
@@ -62,14 +65,15 @@ export class FolderStore implements ObjectStore {
         await writeWhole(draft, body)
         return await this.#publish(draft, path, onlyNew)
       } finally {
-        // Gone already where it was renamed.
+        // The temporary file is already gone if it was renamed.
         await unlink(draft).catch(() => undefined)
       }
     })
   }
 
   async #publish(draft: string, path: string, onlyNew: boolean): Promise<'stored' | 'exists'> {
-    // Whoever removes the last object of a folder removes that, too: perhaps between the two steps.
+    // Deleting a folder's last object also removes the folder. That can happen between creating the folder and linking
+    // the file, so retry.
     for (let attempt = 1; ; attempt++) {
       let outcome: 'stored' | 'exists' = 'stored'
       try {
@@ -81,13 +85,16 @@ export class FolderStore implements ObjectStore {
         if (!onlyNew || code !== 'EEXIST') throw error
         outcome = 'exists'
       }
-      // Also where it exists: the put that linked it may have failed before this sync, and its caller goes by this one.
+      // Sync even if the object exists: the put that linked it may have failed before its sync, and this put's caller
+      // relies on the object being durable.
       await this.#syncToRoot(dirname(path))
       return outcome
     }
   }
 
-  /** The store's own is none of them: where that is gone, a volume is not there. */
+  /**
+   * Creates the folders below the root, but never the root itself: a missing root means that the volume is not mounted.
+   */
   async #makeFolders(folder: string): Promise<void> {
     let at = this.#root
     for (const name of relative(this.#root, folder).split(sep)) {
@@ -101,7 +108,10 @@ export class FolderStore implements ObjectStore {
     }
   }
 
-  /** The object's folder and all above it: another request or process may have created one, and not synced it yet. */
+  /**
+   * Syncs the object's folder and all its parents up to the root. Another request or process may have created one of
+   * them and not synced it yet.
+   */
   async #syncToRoot(folder: string): Promise<void> {
     for (let at = folder; at !== this.#root; at = dirname(at)) await syncFolder(at)
     await syncFolder(this.#root)
@@ -117,7 +127,8 @@ export class FolderStore implements ObjectStore {
       const length = Math.min(wanted, size - from)
       return { bytes: length === 0 ? emptyRope : ropeOf(await readWhole(file, from, length)), size }
     }
-    // An object is missing only if the store was there before the attempt, too: callers take it for lost.
+    // Read again before reporting a missing object, because callers treat it as lost. The store may have been
+    // unavailable during the first read and come back since.
     return this.#try(wanted, `reading ${key}`, read, 'STORE_MISSING').catch(error => {
       if (!(error instanceof TidelogError) || error.code !== 'STORE_MISSING') throw error
       return this.#try(wanted, `reading ${key}`, read, 'STORE_MISSING')
@@ -129,7 +140,7 @@ export class FolderStore implements ObjectStore {
     return this.#try(0, `listing ${folder}`, async () => {
       const entries: ObjectEntry[] = []
       await this.#checkThere()
-      // One more than are told says whether there are more.
+      // Collect one entry more than a page holds, to learn whether more pages follow.
       await this.#walk('', { folder, after }, entries)
       await this.#checkThere()
       const isAll = entries.length <= listedMax
@@ -139,7 +150,7 @@ export class FolderStore implements ObjectStore {
 
   async #walk(parent: string, wanted: Listing, found: ObjectEntry[]): Promise<void> {
     const children = await readdir(join(this.#root, parent), { withFileTypes: true }).catch(error => {
-      // Removed meanwhile, unless it is the store itself.
+      // A missing subfolder was just removed. A missing root is an error.
       if (parent !== '' && systemCode(error) === 'ENOENT') return []
       throw error
     })
@@ -189,7 +200,10 @@ export class FolderStore implements ObjectStore {
     })
   }
 
-  /** Before and behind whatever takes a missing file for one that was removed: where the whole store is away, nothing is gone. */
+  /**
+   * Throws if the whole store is unavailable. Called before and after each operation that treats a missing file as
+   * deleted, since an unmounted store makes every file look deleted.
+   */
   async #checkThere(): Promise<void> {
     if (!(await this.#isThere())) throw new TidelogError('STORE_UNFIT', `store ${this.#root}: ${folderIsGone}`)
   }
@@ -204,7 +218,7 @@ export class FolderStore implements ObjectStore {
     )
   }
 
-  /** Makes the removal durable, and takes folders away that are empty now. */
+  /** Makes the deletion durable, and removes folders that are now empty. */
   async #leave(folder: string): Promise<void> {
     for (let at = folder; at !== this.#root; at = dirname(at)) {
       const isGone = await rmdir(at).then(
@@ -216,7 +230,7 @@ export class FolderStore implements ObjectStore {
         await syncFolder(at)
         return
       } catch (error) {
-        // Whoever removed the last object meanwhile took the folder away.
+        // A concurrent deletion of the last object may have removed the folder.
         if (systemCode(error) !== 'ENOENT') throw error
       }
     }
@@ -234,8 +248,12 @@ export class FolderStore implements ObjectStore {
   }
 
   /**
-   * What the system says, in the store's words. A network's file system may never answer. `ifMissing`: what a missing file means while the store
-   * is there. Only a read looks for an object; any other request met a folder that another process was creating or removing, and can be repeated.
+   * Runs `work` with a timeout, because a network file system may hang forever, and translates system errors into store
+   * errors.
+   *
+   * `ifMissing` is the error code for a missing file while the store itself is available. Only for a read does that
+   * mean a missing object. Any other request has raced with a process that was creating or removing a folder, and can
+   * be retried.
    */
   async #try<T>(bytes: number, doing: string, work: () => Promise<T>, ifMissing: IfMissing = 'STORE_BUSY'): Promise<T> {
     try {
@@ -273,13 +291,16 @@ interface Listing {
   readonly after: string
 }
 
-/** Whether the object, or one in the folder (its key ends with a slash), is wanted. */
+/**
+ * Whether the listing includes this object. For a folder (its key ends with a slash), whether the listing may include
+ * an object in it.
+ */
 function mayHold(key: string, { folder, after }: Listing): boolean {
   const isInside = key.startsWith(folder) || (key.endsWith('/') && folder.startsWith(key))
   return isInside && (compareKeys(key, after) > 0 || (key.endsWith('/') && after.startsWith(key)))
 }
 
-/** As S3 sorts them; our keys have ASCII only, where this is the order of their bytes. */
+/** Sorts keys as S3 does. tidelog's keys are ASCII, so string order equals byte order. */
 const compareKeys = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0)
 
 async function writeWhole(path: string, body: Rope): Promise<void> {
@@ -290,10 +311,10 @@ async function writeWhole(path: string, body: Rope): Promise<void> {
   await file.sync()
 }
 
-/** What one `writev` takes at most (Linux's and macOS's IOV_MAX). */
+/** The most buffers that one `writev` accepts (IOV_MAX on Linux and macOS). */
 const chunksPerWriteMax = 1024
 
-/** A full disk may take a part. */
+/** Repeats the write until all chunks are written. A write to a full disk may be partial. */
 async function writeChunks(file: FileHandle, chunks: readonly Buffer[]): Promise<void> {
   let left = chunks.filter(chunk => chunk.length > 0)
   while (left.length > 0) {

@@ -1,11 +1,12 @@
 /**
- * Conditional puts to Google Cloud Storage. It takes S3's requests, but ignores `If-None-Match` on a put. Its own header is refused beside any
- * header that begins with `x-amz-`, which S3's signature needs. So such a put is signed in Google's variant of that signature, with the same key.
+ * Conditional puts to Google Cloud Storage. GCS accepts S3 requests, but ignores `If-None-Match` on a put. It rejects
+ * its own precondition header in combination with any `x-amz-` header, and S3's signature needs such headers. So a
+ * conditional put is signed with Google's variant of that signature, using the same key.
  */
 import { createHash, createHmac } from 'node:crypto'
 import type { Credentials } from './credentials.ts'
 
-/** No object has the generation 0. */
+/** Headers for a put that succeeds only if the object does not exist. No existing object has generation 0. */
 export const onlyNewAtGoogle = (checksum: string) => ({
   'x-goog-if-generation-match': '0',
   'x-goog-hash': `crc32c=${checksum}`,
@@ -14,7 +15,7 @@ export const onlyNewAtGoogle = (checksum: string) => ({
 const algorithm = 'GOOG4-HMAC-SHA256'
 const unsigned = 'UNSIGNED-PAYLOAD'
 
-/** The headers to send. `url` has no query, and `datetime` is like 20270101T000000Z. */
+/** Returns the signed headers to send. `url` must have no query, and `datetime` looks like 20270101T000000Z. */
 export function signForGoogle(
   { method, url, headers }: { method: string; url: URL; headers: Readonly<Record<string, string>> },
   { accessKeyId, secretAccessKey }: Credentials,

@@ -1,11 +1,14 @@
-/** What every store holds keys and lists to. */
+/** Limits on keys and listings that every store implementation enforces. */
 import { invariant } from '../../base/invariant.ts'
 
-/** Entries in one page of a list, and keys in one removal, as S3 has it. */
+/** The most entries in one page of a listing, and the most keys in one delete request, as in S3. */
 export const listedMax = 1000
 export const removedMax = 1000
 
-/** Our own keys only: what a person wrote, a topic's name, never becomes part of one. */
+/**
+ * Asserts that a key has the form that tidelog generates. User input, such as a topic name, never becomes part of a
+ * key.
+ */
 export function checkKey(key: string): void {
   const parts = key.split('/')
   const isPlain = parts.every(part => /^[\w.=-]+$/.test(part) && part !== '.' && part !== '..')

@@ -1,4 +1,4 @@
-/** Opens the store at a place. Without credentials for it there is no request at all. */
+/** Opens the object store at a given location. No request is sent if there are no credentials for it. */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
@@ -11,11 +11,17 @@ import { defaultTimeLimits, type TimeLimits } from './time-limit.ts'
 export interface StoreOptions {
   readonly clock?: Clock
   readonly limits?: TimeLimits
-  /** There may be something in it. A folder that is not there is then away, as a volume that is not mounted, and is not made. */
+  /**
+   * True if the store may already hold objects. A missing folder then counts as unavailable, like an unmounted volume,
+   * and is not created.
+   */
   readonly isKnown?: boolean
 }
 
-/** Null for `off`. Rejects with `CONFIG` where the place or the credentials make no sense; asks an S3 server nothing yet. */
+/**
+ * Returns null for `off`. Rejects with `CONFIG` if the location or the credentials are invalid. Sends no request to an
+ * S3 server yet.
+ */
 export async function openStore(
   url: string | StorePlace,
   environment: Environment,
@@ -35,12 +41,12 @@ export async function openStore(
   return new S3Store(place, credentials, proxyFor(new URL(bucketUrlOf(place)), environment), clock, limits)
 }
 
-/** Of `--journal-store`; null without that. */
+/** Opens the volume that `--journal-store` names. Returns null if the option is not set. */
 export async function volumeOf(path: string | undefined, clock: Clock): Promise<Volume | null> {
   return path === undefined ? null : new (await import('./volume.ts')).FolderVolume(path, clock)
 }
 
-/** A mistake in what it needs is told before any request. */
+/** Creates the credential source. A configuration error is reported before any request is sent. */
 async function sourceFor(
   { credentials, region }: S3Place,
   environment: Environment,

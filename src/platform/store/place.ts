@@ -1,15 +1,16 @@
 /**
- * Where the object store is, as users write it:
+ * The location of the object store, as users write it:
  *
- *     s3://bucket/prefix?region=eu-west-1            Amazon's
- *     s3://bucket?endpoint=http://127.0.0.1:7070     another server that speaks S3
- *     ./folder                                       a folder: a laptop's, a mounted volume
- *     off                                            none, although there was one
+ *     s3://bucket/prefix?region=eu-west-1            Amazon S3
+ *     s3://bucket?endpoint=http://127.0.0.1:7070     another S3-compatible server
+ *     ./folder                                       a local folder or a mounted volume
+ *     off                                            no store, although one was configured before
  *
- * `credentials=file`, `=web-identity` or `=container` says where the keys come from, if not from the environment (`credentials.ts`).
+ * `credentials=file`, `=web-identity` or `=container` selects a source of credentials other than the environment
+ * (`credentials.ts`).
  *
- * They are never in the URL. People put them into the URL all the same, so what is wrong is told by the name of its part
- * and never quoted where it could hold one.
+ * Credentials do not belong in the URL, but users put them there anyway. So an error names the faulty part of the URL,
+ * and never quotes a part that could hold a secret.
  */
 import { resolve, sep } from 'node:path'
 
@@ -26,11 +27,11 @@ export interface S3Place {
   /** Empty, or ends with a slash. */
   readonly prefix: string
   readonly region: string
-  /** Scheme, host and port; null for Amazon's own. */
+  /** Scheme, host and port. Null for Amazon S3. */
   readonly endpoint: string | null
-  /** Whether the bucket is named in the host or in the path; left out where the URL does not say. */
+  /** Whether the bucket name goes into the host name or into the path. Undefined if the URL does not specify it. */
   readonly addressing?: 'virtual' | 'path'
-  /** Left out where the URL does not say; see `isGoogle`. */
+  /** Undefined if the URL does not specify it. See `isGoogle`. */
   readonly provider?: 'gcs'
   readonly credentials: CredentialsFrom
 }
@@ -38,7 +39,7 @@ export interface S3Place {
 const credentialSources = ['environment', 'file', 'web-identity', 'container'] as const
 export type CredentialsFrom = (typeof credentialSources)[number]
 
-/** Why a text is no place, as the end of a sentence. */
+/** Why a text is not a valid store location, phrased as the end of a sentence. */
 export class BadPlace {
   readonly sentence: string
   constructor(sentence: string) {
@@ -48,7 +49,7 @@ export class BadPlace {
 
 const bucketPattern = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/
 export const regionPattern = /^[a-z0-9-]{1,40}$/
-/** What a key may take of the 1024 bytes that S3 allows is left to our own part. */
+/** S3 allows 1024 bytes for a key. This limit leaves half of them for the part that tidelog generates. */
 const prefixBytesMax = 512
 const parameters: ReadonlySet<string> = new Set(['region', 'endpoint', 'addressing', 'provider', 'credentials'])
 
@@ -66,7 +67,7 @@ export function parseStorePlace(text: string): StorePlace | BadPlace {
   return trimmed.includes('\0') ? new BadPlace('is not a folder') : { kind: 'folder', path: trimmed }
 }
 
-/** Whether it is that folder, or one below it. */
+/** Whether the store is `folder` or lies below it. */
 export function liesIn(place: StorePlace | null, folder: string): boolean {
   return place?.kind === 'folder' && `${resolve(place.path)}${sep}`.startsWith(`${resolve(folder)}${sep}`)
 }
@@ -102,7 +103,7 @@ function withParameters(
 ): S3Place | BadPlace {
   const named = given.get('credentials') ?? 'environment'
   const credentials = credentialSources.find(source => source === named)
-  // Somebody may have written a key there.
+  // Do not quote the value: the user may have put a key there.
   if (credentials === undefined) return new BadPlace(`has credentials= without one of ${credentialSources.join(', ')}`)
   const endpoint = given.has('endpoint') ? parseEndpoint(given.get('endpoint') ?? '') : null
   if (endpoint instanceof BadPlace) return endpoint
@@ -140,7 +141,7 @@ function credentialsInside(where: string): BadPlace {
   )
 }
 
-/** A name that is long or odd may be a secret by itself. */
+/** Hides a long or unusual parameter name, which may itself be a secret. */
 const shownName = (name: string) => (/^[a-z_-]{1,24}$/i.test(name) ? name : '(not shown)')
 
 function decoded(text: string): string | null {
@@ -151,14 +152,14 @@ function decoded(text: string): string | null {
   }
 }
 
-/** What needs no care in URLs, signatures and XML. */
+/** Allows only characters that need no escaping in URLs, signatures and XML. */
 function isPrefix(prefix: string): boolean {
   if (prefix === '') return true
   const isPlain = (part: string) => /^[\w.=-]+$/.test(part) && part !== '.' && part !== '..'
   return prefix.length <= prefixBytesMax && prefix.split('/').every(isPlain)
 }
 
-/** The place as it may be shown and kept: it never holds a secret. */
+/** Formats the location for display and storage. The result never contains a secret. */
 export function storeText(place: StorePlace): string {
   if (place.kind === 'off') return 'off'
   if (place.kind === 'folder') return place.path
@@ -170,8 +171,8 @@ export function storeText(place: StorePlace): string {
 }
 
 /**
- * The URL of the bucket, without a slash at the end. By default only Amazon gets the bucket in the host name, and only one without dots,
- * which its wildcard certificates would not cover.
+ * The URL of the bucket, without a trailing slash. By default the bucket goes into the host name only for Amazon S3,
+ * and only if it has no dots. Amazon's wildcard certificates do not cover bucket names with dots.
  */
 export function bucketUrlOf({ bucket, region, endpoint, addressing }: S3Place): string {
   const origin = endpoint ?? amazonOrigin('s3', region)
@@ -179,7 +180,7 @@ export function bucketUrlOf({ bucket, region, endpoint, addressing }: S3Place): 
   return style === 'virtual' ? origin.replace('://', `://${bucket}.`) : `${origin}/${bucket}`
 }
 
-/** Google Cloud Storage, at one of Google's names or behind another. */
+/** Whether the store is Google Cloud Storage: either at a Google host name, or declared with `provider=gcs`. */
 export function isGoogle({ endpoint, provider }: S3Place): boolean {
   return provider === 'gcs' || (endpoint !== null && new URL(endpoint).hostname.endsWith('.googleapis.com'))
 }

@@ -1,6 +1,7 @@
 /**
- * `HTTPS_PROXY` and `NO_PROXY`, for requests to the store and for its credentials. Node's agent makes the tunnel. The choice is made here,
- * because Node understands neither subdomains nor CIDR ranges in `NO_PROXY` as other programs do.
+ * `HTTPS_PROXY` and `NO_PROXY`, for requests to the store and for its credentials. Node's agent opens the tunnel. This
+ * file decides whether to use the proxy, because Node does not handle subdomains or CIDR ranges in `NO_PROXY` as other
+ * programs do.
  *
  * Plain HTTP is never proxied: such a store is on the local network, and so is a container's credentials agent.
  */
@@ -10,7 +11,10 @@ import { BlockList, isIP } from 'node:net'
 import { TidelogError } from '../../base/errors.ts'
 import { type Environment, readName } from './credentials.ts'
 
-/** Null for a direct connection. Throws `CONFIG` without quoting the variable, which may hold a password. */
+/**
+ * Returns null for a direct connection. Throws `CONFIG` for an invalid `HTTPS_PROXY`, without quoting the value, which
+ * may hold a password.
+ */
 export function proxyFor(target: URL, environment: Environment): URL | null {
   const read = (name: string) => readName(environment, name.toLowerCase()) || readName(environment, name)
   const text = read('HTTPS_PROXY')
@@ -32,7 +36,9 @@ export function agentFor(target: URL, proxy: URL | null, options: http.AgentOpti
   return new https.Agent(proxy === null ? options : { ...options, proxyEnv: { HTTPS_PROXY: proxy.href } })
 }
 
-/** The error of a request through a proxy, in words that name the proxy. Node's own message may quote its password. */
+/**
+ * Rewords the error of a proxied request so that it names the proxy. Node's own message may quote the proxy's password.
+ */
 export function proxyFailure(error: NodeJS.ErrnoException & { statusCode?: number }, proxy: URL): Error {
   const { code, statusCode, syscall } = error
   if (statusCode !== undefined) {

@@ -8,6 +8,9 @@ export interface S3Answer {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: Rope
-  /** Of the pieces that were asked for, if it came in them: held for whoever asked. */
+  /**
+   * The pooled buffers of the requested `pieces`, if the response was read into them. Their ownership passes to the
+   * caller.
+   */
   readonly memory?: readonly PooledBuffer[]
 }

@@ -1,8 +1,10 @@
 /**
- * One request to an S3 server and its answer: signed by `aws4fetch`, sent over kept connections, with a limit on silence. It tries once,
- * because whoever asks must know whether something may have happened.
+ * Sends one request to an S3 server and reads the response. Requests are signed by `aws4fetch`, use keep-alive
+ * connections, and have an inactivity timeout. There are no retries here, because the caller must know whether a failed
+ * request may have taken effect.
  *
- * A rope goes out as the chunks that it has. The answer's body is bounded by what was asked for: a server that sends more is cut off.
+ * A `Rope` body is sent as its existing chunks. The response body is limited to the requested size: the request fails
+ * if the server sends more.
  */
 
 import * as http from 'node:http'
@@ -32,27 +34,33 @@ export interface S3Request {
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Rope
-  /** The longest body of an answer that is no error. */
+  /** The maximum body size of a successful response. */
   readonly answerBytesMax: number
-  /** Of a get: the lengths in which its answer is to come, each in memory of its own. */
+  /** For a GET: the lengths of the pieces to read the response into. Each piece gets its own buffer. */
   readonly pieces?: readonly number[]
-  /** It has Google's headers, and needs Google's signature. */
+  /** The request has Google's headers, and needs Google's signature. */
   readonly isForGoogle?: boolean
   readonly signal?: AbortSignal | undefined
-  /** For error texts: `writing a/b`. */
+  /** Describes the operation in error messages, for example `writing a/b`. */
   readonly doing: string
 }
 
-/** Errors are told in little. */
+/** The maximum body size of an error response. */
 const errorBytesMax = 64 * 1024
-/** Background work has 8 requests in flight; reads come on top. What is more waits for a connection, within its time. */
+/**
+ * Background work has 8 requests in flight, and reads add to that. A request beyond this limit waits for a connection,
+ * and the wait counts towards its timeout.
+ */
 const socketsMax = 64
 const freeSocketsMax = 16
-/** Shorter than servers keep an idle connection: a request on one that is being closed would end as nobody knows how. */
+/**
+ * Shorter than the idle timeout of servers. A request on a connection that the server is closing would have an unknown
+ * outcome.
+ */
 const idleMsMax = 4_000
-/** Memory of answers that waits to be used again: as much as a few long gets take, which begin together. */
+/** The most memory that the pool keeps in free response buffers: enough for a few large GETs that start together. */
 const idleBytesMax = 32 << 20
-/** An upload shows progress with each piece of this size that the socket takes. */
+/** An upload reports progress each time the socket accepts a piece of this size. */
 const unseenBytesMax = 1 << 20
 
 export class S3Connection {
@@ -65,7 +73,7 @@ export class S3Connection {
   readonly #agent: http.Agent
   readonly #send: typeof http.request
   readonly #direct: DirectGets
-  /** Of the signer: one key for a day. */
+  /** The signer's cache of signing keys. A key is valid for one day. */
   readonly #signingKeys = new Map<string, ArrayBuffer>()
 
   constructor({ url, region, proxy }: S3Server, credentials: CredentialSource, clock: Clock, limits: TimeLimits) {
@@ -80,7 +88,7 @@ export class S3Connection {
     this.#direct = new DirectGets(new BufferPool(idleBytesMax), clock, idleMsMax)
   }
 
-  /** What a server may repeat in its answers, and nobody is to read. */
+  /** The secrets that a server may echo in a response, and that must be redacted from messages. */
   get secrets(): readonly string[] {
     const { accessKeyId = '', secretAccessKey = '', sessionToken = null } = this.#last ?? {}
     return [secretAccessKey, sessionToken ?? '', accessKeyId]
@@ -89,7 +97,7 @@ export class S3Connection {
   async ask(request: S3Request): Promise<S3Answer> {
     const { url, headers } = await this.#sign(request)
     const { pieces, doing } = request
-    // Direct gets make their own connections, which would bypass a proxy.
+    // `DirectGets` opens its own connections, which would bypass the proxy.
     if (pieces === undefined || this.#proxy !== null) return this.#exchange(request, url, headers)
     const answer = await this.#direct.get({ url, headers, pieces, silenceMsMax: this.#limits.baseMs, doing })
     if (answer === null) return this.#exchange(request, url, headers)
@@ -132,7 +140,7 @@ export class S3Connection {
       agent: this.#agent,
       headers: { ...headers, ...(method === 'GET' ? {} : { 'content-length': String(body.length) }) },
     })
-    // Before there is a connection nothing can have happened.
+    // A request that fails before the connection is established cannot have taken effect.
     let isConnected = false
     let isResponding = false
     const progress = () => silence.progress(isResponding ? this.#limits.baseMs : uploadMs)
@@ -179,7 +187,7 @@ const cancelled = (doing: string) => new TidelogError('CLOSED', `${doing} was ca
 
 export const isGood = (status: number) => status >= 200 && status < 300
 
-/** Where that fails, the request says why. */
+/** A failure is reported by the request's `error` event. */
 function sendBody(sent: http.ClientRequest, body: Rope, onProgress: () => void): void {
   if (isLong(body)) {
     void sendLong(sent, body, onProgress).then(isSent => isSent && sent.end())

@@ -1,6 +1,6 @@
 /**
- * What an S3 server's refusal means to whoever asked: the status, and before it the code in the answer's body. And what it means that no
- * answer came.
+ * Maps S3 failures to store errors. For an error response, the code in the body takes precedence over the HTTP status.
+ * Also classifies requests that got no response.
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
@@ -8,7 +8,10 @@ import type { StoreErrorCode } from '../../io/object-store.ts'
 import type { S3Answer } from './s3-answer.ts'
 import { reasonIn, textIn } from './s3-xml.ts'
 
-/** Those whose status says something else. `XAdminUserNotFound` is versitygw's word for an unknown access key, with a 404. */
+/**
+ * S3 error codes whose HTTP status alone would be misleading. versitygw reports an unknown access key as
+ * `XAdminUserNotFound`, with status 404.
+ */
 const meanings: Readonly<Record<string, StoreErrorCode>> = {
   NoSuchKey: 'STORE_MISSING',
   NoSuchBucket: 'STORE_UNFIT',
@@ -19,7 +22,7 @@ const meanings: Readonly<Record<string, StoreErrorCode>> = {
   XAdminUserNotFound: 'STORE_DENIED',
   SignatureDoesNotMatch: 'STORE_DENIED',
   RequestTimeTooSkewed: 'STORE_DENIED',
-  // The bytes changed on their way: the next time they may not.
+  // The data was corrupted in transit, so a retry may succeed.
   BadDigest: 'STORE_BUSY',
   XAmzContentChecksumMismatch: 'STORE_BUSY',
   IncompleteBody: 'STORE_BUSY',
@@ -34,7 +37,8 @@ function meaningOf(status: number, code: string): StoreErrorCode {
   const meaning = Object.hasOwn(meanings, code) ? meanings[code] : undefined
   if (meaning !== undefined) return meaning
   if (status === 401 || status === 403) return 'STORE_DENIED'
-  // 501 is a request that the server does not know.
+  // These statuses are retriable, and so is every 5xx except 501, which means that the server does not implement the
+  // request.
   if (status === 429 || status === 409 || status === 408 || status === 507) return 'STORE_BUSY'
   return status >= 500 && status !== 501 ? 'STORE_BUSY' : 'STORE_UNFIT'
 }
@@ -44,7 +48,10 @@ export const isNotImplemented = ({ status, body }: S3Answer): boolean =>
 
 const wordsMax = 200
 
-/** The store's own words, without what is secret: servers repeat keys in them. */
+/**
+ * Builds an error that quotes the store's own message. Secrets are redacted, because servers echo keys in their
+ * messages.
+ */
 export function refusalOf(answer: S3Answer, doing: string, secrets: readonly string[]): TidelogError {
   const text = flattenRope(answer.body).toString('utf8')
   const code = textIn(text, 'Code') ?? ''
@@ -58,7 +65,7 @@ export function refusalOf(answer: S3Answer, doing: string, secrets: readonly str
   )
 }
 
-/** A server's reason as it may be logged: short, on one line, without secrets. */
+/** Makes a server's error message safe to log: short, on one line and without secrets. */
 export function printable(reason: string, secrets: readonly string[]): string {
   return (
     withoutSecrets(reason, secrets)
@@ -71,10 +78,13 @@ function withoutSecrets(text: string, secrets: readonly string[]): string {
   return secrets.reduce((rest, secret) => (secret === '' ? rest : rest.replaceAll(secret, '…')), text)
 }
 
-/** Certificates that do not fit will not fit the next time; their codes are OpenSSL's. */
+/** OpenSSL's codes for certificate errors. A retry would fail in the same way. */
 const certificateCode = /CERT|^ERR_TLS|^ERR_SSL|SELF_SIGNED|UNABLE_TO/
 
-/** `mayWantTls`: the request was sent without TLS, and nothing came back. A TLS server closes such a connection. */
+/**
+ * Builds the error for a request that got no complete response. `mayWantTls` is true if the request was sent without
+ * TLS and nothing came back, which is how a TLS server reacts to plain HTTP.
+ */
 export function failureOf(error: unknown, isConnected: boolean, doing: string, mayWantTls = false): TidelogError {
   const { code = '', message } = error as NodeJS.ErrnoException
   const inner = error instanceof AggregateError ? (error.errors[0] as NodeJS.ErrnoException | undefined) : undefined

@@ -1,11 +1,11 @@
 /**
- * The little XML that S3 speaks: flat elements without attributes that matter, in two answers and one request. Keys are asked for in
- * their form for URLs, so that none needs an entity; ours have letters and digits.
+ * The small subset of XML that tidelog needs for S3: flat elements whose attributes do not matter, in two responses and
+ * one request. Listings request URL-encoded keys, so no key needs an XML entity. tidelog's own keys need no escaping.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { ObjectPage } from '../../io/object-store.ts'
 
-/** The text of the first such element; null where there is none. */
+/** Returns the text of the first element with this name, or null if there is none. */
 export function textIn(xml: string, element: string): string | null {
   const found = new RegExp(`<${element}(?:\\s[^>]*)?>([^<]*)</${element}>`).exec(xml)?.[1]
   return found === undefined ? null : unescaped(found)
@@ -50,16 +50,16 @@ function fromUrl(key: string): string {
   }
 }
 
-/** Not quiet: only the full result shows delete markers. */
+/** The body of a bulk delete request. It does not use quiet mode, because only the full result shows delete markers. */
 export function removalOf(keys: readonly string[]): string {
   const objects = keys.map(key => `<Object><Key>${key}</Key></Object>`).join('')
   return `<Delete xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${objects}</Delete>`
 }
 
 export interface Removal {
-  /** The keys that are still there, and the server's reason for each. */
+  /** The keys that were not deleted, with the server's reason for each. */
   readonly failed: readonly { readonly key: string; readonly why: string }[]
-  /** Whether a deleted object stays as a noncurrent version; null where the result lists no deleted object. */
+  /** Whether a deleted object remains as a noncurrent version. Null if the result lists no deleted object. */
   readonly keptVersions: boolean | null
 }
 

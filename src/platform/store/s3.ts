@@ -1,4 +1,4 @@
-/** A bucket of an S3 server, or what lies behind a prefix in it, as an object store. */
+/** An object store backed by an S3 bucket, or by a prefix within one. */
 
 import { createHash } from 'node:crypto'
 import { TidelogError } from '../../base/errors.ts'
@@ -23,7 +23,7 @@ import { isNotImplemented, printable, refusalOf } from './s3-errors.ts'
 import { readList, readRemoval, removalOf } from './s3-xml.ts'
 import type { TimeLimits } from './time-limit.ts'
 
-/** A page of a thousand keys has less than half of it. */
+/** The size limit of a response. A listing page of 1,000 keys needs less than half of it. */
 const pageBytesMax = 4 << 20
 const singleDeletesMax = 8
 const checksumHeader = 'x-amz-checksum-crc32c'
@@ -32,16 +32,16 @@ const removing = 'removing objects'
 export class S3Store implements ObjectStore {
   readonly #connection: S3Connection
   readonly #clock: Clock
-  /** Where the bucket is asked for, without a slash at the end. */
+  /** The URL of the bucket, without a trailing slash. */
   readonly #bucketUrl: string
   readonly #prefix: string
-  /** The server has refused the end of an object that is shorter than what was asked for. */
+  /** True once the server has rejected a request for the last N bytes of an object that is shorter than N. */
   refusesLongEnds = false
   readonly traits = { deleteError: null as string | null, keepsVersions: false }
   /** The response to the latest put had a version ID. Some servers send one without versioning, so a delete has to confirm it. */
   #hasVersionIds = false
   readonly #isGoogle: boolean
-  /** What the server has said that it does not implement is not asked for again. */
+  /** Features that the server has reported as not implemented. They are not requested again. */
   readonly #lacks = { checksums: false, bulkDeletes: false }
 
   constructor(place: S3Place, credentials: CredentialSource, proxy: URL | null, clock: Clock, limits: TimeLimits) {
@@ -96,7 +96,8 @@ export class S3Store implements ObjectStore {
       wanted,
       'pieces' in range ? range.pieces : undefined,
     )
-    // Refused where nothing lies in the range, and by some servers where the object is shorter than the end that is asked for.
+    // 416 means that the range has no bytes. Some servers also return it for the last N bytes of an object that is
+    // shorter than N.
     if (answer.status === 416) return 'last' in range ? this.#getShort(key, range.last) : this.#nothingOf(key)
     this.#expectGood(answer, `reading ${key}`)
     const { from, size } = placeOf(answer)
@@ -121,7 +122,7 @@ export class S3Store implements ObjectStore {
   async #getShort(key: string, bytesMax: number): Promise<ObjectBytes> {
     const doing = `reading ${key}`
     const answer = await this.#ask({ method: 'GET', url: this.#urlOf(key), answerBytesMax: bytesMax, doing })
-    // Of an empty object every server refuses it.
+    // Every server rejects a suffix range of an empty object, so only a non-empty object shows this quirk.
     if (answer.body.length > 0) this.refusesLongEnds = true
     return { bytes: answer.body, size: answer.body.length }
   }
@@ -173,7 +174,7 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  /** Null where the server cannot do that. */
+  /** Deletes the keys with one bulk request. Returns null if the server does not support that. */
   async #removeAtOnce(keys: readonly string[]): Promise<readonly string[] | null> {
     const body = Buffer.from(removalOf(keys.map(key => this.#prefix + key)))
     const answer = await this.#askTwice({
@@ -184,7 +185,7 @@ export class S3Store implements ObjectStore {
       answerBytesMax: pageBytesMax,
       doing: removing,
     })
-    // Google has refused it with several codes over the years.
+    // Google Cloud Storage has rejected bulk deletes with various error codes over the years.
     if (isNotImplemented(answer) || (this.#isGoogle && answer.status === 400)) {
       this.#lacks.bulkDeletes = true
       return null
@@ -197,7 +198,10 @@ export class S3Store implements ObjectStore {
     return failed.map(({ key }) => key.slice(this.#prefix.length))
   }
 
-  /** A key for which the server is too busy is left, and is no sign that it does not delete. */
+  /**
+   * Deletes the keys one by one, and returns those for which the server was too busy. A busy server does not count as
+   * one that denies deletes.
+   */
   async #removeEach(keys: readonly string[]): Promise<readonly string[]> {
     const left: string[] = []
     await sideBySide(singleDeletesMax, keys, async key => {
@@ -223,11 +227,12 @@ export class S3Store implements ObjectStore {
 
   #urlOf(key: string): string {
     checkKey(key)
-    // Of the characters in keys and prefixes, only this one is encoded in a signature. The request has the same spelling.
+    // `=` is the only character allowed in keys and prefixes that the signature encodes. The request URL must encode it
+    // in the same way.
     return `${this.#bucketUrl}/${(this.#prefix + key).replaceAll('=', '%3D')}`
   }
 
-  /** Of requests that may be made twice. */
+  /** Sends a request that is safe to repeat. Throws on an error status. */
   async #ask(request: S3Request): Promise<S3Answer> {
     const answer = await this.#askTwice(request)
     this.#expectGood(answer, request.doing)
@@ -235,8 +240,8 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * A server may close a kept connection in the very moment in which it is used again. What only reads, or removes, is asked once more
-   * then; a put is told to its caller.
+   * Retries once after a quick failure, because a server may close a keep-alive connection just as it is reused. Only
+   * reads and deletes use this. A put reports the failure to its caller instead.
    */
   async #askTwice(request: S3Request): Promise<S3Answer> {
     const beganMs = this.#clock.monotonicMs()
@@ -254,10 +259,13 @@ export class S3Store implements ObjectStore {
   }
 }
 
-/** A connection that was closed is found out at once; whatever takes longer is another trouble. */
+/** A closed connection fails almost at once. A failure that takes longer than this has another cause. */
 const quickMsMax = 1_000
 
-/** Where the body begins in the object, and how long that is. A server may send all of a short one, whatever was asked for. */
+/**
+ * Returns the body's position in the object, and the object's size. A server may ignore the range and send all of a
+ * short object.
+ */
 function placeOf(answer: S3Answer): { readonly from: number; readonly size: number } {
   if (answer.status !== 206) return { from: 0, size: answer.body.length }
   const [, from, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(answer.headers['content-range'] ?? '') ?? []

@@ -1,22 +1,23 @@
 /**
- * The store at a start: it is tried whether what is put can be read. A mistake in its URL or its credentials shows on the first start with
- * it, which is refused then. Later ones go on with what is on the disk, and say what is wrong: a broker does not stay down for its archive.
+ * Checks at startup that the object store can read back what is written to it. On the first start with a store, a
+ * failure aborts the start, which exposes a wrong URL or wrong credentials. Later starts only log a warning and
+ * continue with the local data: a tiered storage outage must not keep a broker down.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { checkReadsBack } from './check.ts'
 
-/** A store that is started together with the broker may take longer. */
+/** How long a first start waits for the store, which may be starting at the same time as the broker. */
 const firstWaitMsMax = 15_000
 const pauseMs = 500
 
 export interface KnownStore {
-  /** Of this start. */
+  /** The store URL configured for this start. */
   readonly url: string
-  /** That the metadata has; '': none so far. */
+  /** The store URL in the metadata. Empty if there has been no store so far. */
   readonly knownUrl: string
-  /** The node's first start, in a cluster that others have made: they may be making the store, too. */
+  /** True on the node's first start in a cluster that other nodes created. They may still be creating the store. */
   readonly isJoining: boolean
 }
 
@@ -24,10 +25,10 @@ export class StartCheck {
   readonly #store: ObjectStore
   readonly #clock: Clock
   readonly #beganMs: number
-  /** Null when all is well. */
+  /** The result of the first check: its error, or null if it passed. */
   #first: Promise<TidelogError | null>
 
-  /** Begins at once. */
+  /** Starts the check immediately. */
   constructor(store: ObjectStore, clock: Clock) {
     this.#store = store
     this.#clock = clock
@@ -35,13 +36,14 @@ export class StartCheck {
     this.#first = this.#try()
   }
 
-  /** Rejects with `CONFIG` at a first start with a store that cannot be used. */
+  /** Rejects with `CONFIG` if this is the first start with a store and the store is unusable. */
   async settle(
     { url, knownUrl, isJoining }: KnownStore,
     signal: AbortSignal,
     warn: (what: string) => void,
   ): Promise<void> {
-    // Where nobody has put anything yet a folder may have to be made. Elsewhere a volume is not mounted.
+    // Only a new store may need its folder created. For a store that is already in use, a missing folder means an
+    // unmounted volume.
     if (knownUrl !== url && !isJoining) await this.#found()
     if (knownUrl === '') await this.#mustPass(signal, isJoining)
     else this.#tell(warn)
@@ -70,7 +72,7 @@ export class StartCheck {
       const { code } = error
       const mayPass = code === 'STORE_BUSY' || code === 'STORE_UNKNOWN' || (isOfOthers && code === 'STORE_UNFIT')
       if (!mayPass || this.#clock.monotonicMs() - this.#beganMs > firstWaitMsMax) {
-        // A member that joins makes no folder: elsewhere a volume would not be mounted.
+        // A joining node never creates the folder, because a missing folder could be an unmounted volume.
         const hint =
           isOfOthers && code === 'STORE_UNFIT' ? '; if the cluster has no store yet, start a member with it first' : ''
         throw new TidelogError('CONFIG', `the object store cannot be used: ${error.message}${hint}`, error)
@@ -79,7 +81,7 @@ export class StartCheck {
     }
   }
 
-  /** Waits for nothing. */
+  /** Warns if the check fails, without waiting for it. */
   #tell(warn: (what: string) => void): void {
     this.#first.then(
       error => {

@@ -1,8 +1,9 @@
 /**
- * When a request to a store is given up. The limit is on silence, not on duration: a slow link only makes requests take longer.
+ * Timeouts for requests to the object store. They limit inactivity, not total duration, so a slow link only makes
+ * requests take longer.
  *
- * Some progress cannot be seen: what a socket's buffer has taken and is still sending, or what a file system does within one call. For those
- * bytes the limit grows as if they moved at 9 KB/s.
+ * Some progress is invisible: bytes in a socket's send buffer, or the work of a file system within one call. For such
+ * bytes the timeout is extended as if they moved at 9 KB/s.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -18,7 +19,10 @@ export function limitMsOf({ baseMs, perMebibyteMs }: TimeLimits, unseenBytes: nu
   return baseMs + Math.floor((unseenBytes / 2 ** 20) * perMebibyteMs)
 }
 
-/** Calls `onSilence` once, when there was no progress for the limit. Progress sets no timer, since it comes with every chunk. */
+/**
+ * An inactivity timer: calls `onSilence` once if there is no progress within the limit. `progress` does not reset the
+ * underlying timer, because it is called for every chunk.
+ */
 export class SilenceTimer {
   readonly #clock: Clock
   readonly #baseMs: number
@@ -36,7 +40,7 @@ export class SilenceTimer {
     this.#timer = clock.setTimer(baseMs, () => this.#check())
   }
 
-  /** The next progress is due within `limitMs`, which is no less than the base. */
+  /** Records progress. The next progress is due within `limitMs`, which must be at least `baseMs`. */
   progress(limitMs = this.#baseMs): void {
     this.#limitMs = limitMs
     this.#sinceMs = this.#clock.monotonicMs()
@@ -53,7 +57,10 @@ export class SilenceTimer {
   }
 }
 
-/** The result of `work`, or `STORE_UNKNOWN` when it does not come in time. What cannot be called off goes on, and nobody hears of it. */
+/**
+ * Returns the result of `work`, or rejects with `STORE_UNKNOWN` on a timeout. The work is not cancelled: it continues,
+ * and its outcome is ignored.
+ */
 export async function withinTime<T>(
   clock: Clock,
   limits: TimeLimits,

@@ -1,6 +1,6 @@
 /**
- * A folder as the volume of journals. `journals/<id>/` is a folder store, so the id is part of every path: a request to a volume that was
- * unmounted or exchanged fails, and cannot find an empty journal.
+ * A volume for journals, backed by a folder. `journals/<id>/` is a folder store, so the volume's id is part of every
+ * path. A request to a volume that was unmounted or swapped therefore fails, instead of finding an empty journal.
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
@@ -40,7 +40,7 @@ export class FolderVolume implements Volume {
     }
     if (id === null) return null
     if (this.#mounted?.id === id) return this.#mounted
-    // The node that gave the id may not have synced it yet.
+    // The node that created the volume's id may not have synced its folder yet.
     for (const folder of [this.path, dirname(this.path)]) await syncFolder(folder)
     this.#mounted = { id, store: await this.#storeAt(join(this.path, journals, id)) }
     return this.#mounted
@@ -56,7 +56,10 @@ export class FolderVolume implements Volume {
     throw new TidelogError('STORE_UNFIT', `${join(this.path, journals)} has ${what}`)
   }
 
-  /** Of several nodes that do this at once, one succeeds: a rename does not replace a folder that has something in it. */
+  /**
+   * Initializes the volume with an id. If several nodes do this at once, only one succeeds, because a rename does not
+   * replace a non-empty folder.
+   */
   async #format(id: string): Promise<void> {
     const draft = join(this.path, `.new-${id}`)
     try {

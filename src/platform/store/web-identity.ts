@@ -33,7 +33,10 @@ export function credentialsOfIdentity(environment: Environment, bucketRegion: st
   }, clock)
 }
 
-/** EKS names a region and no endpoint. Amazon's STS is the default only for a role of Amazon's: no other token is sent there. */
+/**
+ * Returns the STS endpoint. EKS sets a region but no endpoint. Amazon's STS is the default only for an AWS role, so
+ * that no other provider's token is sent there.
+ */
 export function stsEndpointOf(environment: Environment, bucketRegion: string): URL {
   const firstSet = (...names: string[]) => names.find(name => readName(environment, name) !== '')
   const endpointName = firstSet('AWS_ENDPOINT_URL_STS', 'AWS_ENDPOINT_URL')

@@ -1,4 +1,7 @@
-/** The broker's gateway for each recent caller. It remembers the caller's ACL results, and whose turn it is among partitions. */
+/**
+ * Caches a gateway to the broker for each recent caller. A gateway holds the caller's cached ACL results and its
+ * round-robin position among partitions.
+ */
 import { NewestMap } from '../../base/newest-map.ts'
 import type { Broker } from '../../broker/broker.ts'
 import type { Door } from '../../broker/gateway/gateway.ts'

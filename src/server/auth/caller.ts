@@ -1,22 +1,22 @@
-/** Who asks at a door that does not speak Kafka's protocol, and from where: what rules go by. */
+/** The principal and the host of a client that does not use the Kafka protocol. ACLs are checked against them. */
 import type { Socket } from 'node:net'
 import { kafkaHost, plainHost } from '../../platform/sockets/address.ts'
 import type { Authenticator, Login, LoginPlace } from '../../security/authentication.ts'
 import { anonymous, type Identity } from '../../security/principal.ts'
 
 export interface Caller extends Identity {
-  /** In Kafka's form. */
+  /** The client's address in Kafka's format, such as `/192.0.2.1`. */
   readonly clientHost: string
 }
 
-/** Somebody who may have to say who he is. */
+/** A client that may still have to authenticate. */
 export interface Visitor extends Caller {
   readonly place: LoginPlace
-  /** Null for a certificate, and for who has said nothing. */
+  /** Null if the client has not authenticated, or has only a certificate. */
   readonly login: Login | null
 }
 
-/** `identity`: what its certificate says, if anything. */
+/** `identity` comes from the client's certificate, and is null without one. */
 export function visitorOn(socket: Socket, identity: Identity | null): Visitor {
   const clientHost = kafkaHost(plainHost(socket.remoteAddress ?? ''))
   return visitorFrom({ principal: anonymous, ...identity, clientHost }, 'encrypted' in socket)
@@ -28,7 +28,7 @@ export function visitorFrom({ principal, alias, clientHost }: Caller, isEncrypte
   return { principal, alias, clientHost, place: { address, isPrivate: isEncrypted || isHere }, login: null }
 }
 
-/** Whether he must log in before he is told anything. */
+/** Whether the client must authenticate before any request is served. */
 export function isStranger({ principal }: Caller, { mechanisms }: Authenticator): boolean {
   return principal === anonymous && mechanisms !== null
 }

@@ -1,6 +1,6 @@
 /**
- * The sessions of the console's users on this node. They are in memory only, so a restart ends them. A session is known by the hash of
- * its secret, and is checked when it is used: there is no timer.
+ * The sessions of the console's users on this node. They are in memory only, so a restart ends them. A session's id is
+ * the hash of its secret. Expiry is checked on use, without a timer.
  */
 import { hash } from 'node:crypto'
 import type { Clock } from '../../io/clock.ts'
@@ -11,15 +11,15 @@ import type { UserCredentials } from '../../security/users.ts'
 export const sessionBounds = {
   lifeMsMax: 12 * 3_600_000,
   unusedMsMax: 3_600_000,
-  /** One user who logs in again and again ends only sessions of their own. */
+  /** With this limit, a user who keeps logging in evicts only their own sessions. */
   perUserMax: 20,
   sessionsMax: 2_000,
 }
 
-/** What a client has proved. */
+/** The result of a client's authentication. */
 export interface Proof {
   readonly login: Login
-  /** The user's credentials from before the password was checked. Null for a token. */
+  /** The user's credentials, as read before the password was checked. Null for a token. */
   readonly credentials: UserCredentials | null
 }
 

@@ -10,7 +10,7 @@ import type { Logger } from '../logging/log.ts'
 
 const fileAgeMsMax = 10_000
 const remoteAgeMsMax = 10 * 60_000
-/** Between two attempts: tokens with unknown keys must not flood the identity provider. */
+/** The minimum time between two loads, so that tokens with unknown keys do not flood the identity provider. */
 const pauseMs = 10_000
 
 export class TokenKeys {
@@ -51,7 +51,7 @@ export class TokenKeys {
     return this.#clock.monotonicMs() - this.#triedAtMs
   }
 
-  /** Joins the attempt under way, or begins one if the last one ended at least `ms` ago. Never rejects. */
+  /** Waits for the load in progress, or starts one if the last one ended at least `ms` ago. Never rejects. */
   async #refreshAfter(ms: number): Promise<void> {
     if (this.#ageMs >= ms) {
       this.#loading ??= this.#refresh().finally(() => {
@@ -83,7 +83,7 @@ async function fetchKeys(url: URL): Promise<JSONWebKeySet> {
   return remote.jwks() as JSONWebKeySet
 }
 
-/** A syntax error quotes the file, which may hold a private key by mistake. */
+/** Hides the message of a syntax error. It quotes the file, which may hold a private key by mistake. */
 function causeOf(error: unknown): string {
   if (error instanceof SyntaxError) return 'not JSON'
   const { message, cause } = error as Error

@@ -1,6 +1,6 @@
 /**
- * Who is behind a token (OAUTHBEARER): signed by a key of the set that the settings name, a file or an address. Nobody can name another over the
- * wire. The library checks signatures and times; what is left here is whose token it is.
+ * Validates OAUTHBEARER tokens. A token must be signed by a key of the configured JWK set, which is a file or a URL. A
+ * client cannot point to other keys. The library checks signatures and times, and this file derives the principal.
  */
 
 import { jwtVerify } from 'jose'
@@ -12,7 +12,7 @@ import type { Tokens } from '../../security/users.ts'
 import type { Logger } from '../logging/log.ts'
 import { TokenKeys } from './token-keys.ts'
 
-/** No secrets that both sides share: whoever can check such a token could make one. */
+/** Only asymmetric algorithms. With a shared secret, any party that can verify a token could also forge one. */
 const algorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA']
 const tokenCharsMax = 16_384
 

@@ -3,7 +3,7 @@ import { isLoopback } from '../../platform/sockets/address.ts'
 import { asksLogin, type KafkaListener } from '../settings/kafka-listeners.ts'
 import type { Settings } from '../settings/types.ts'
 
-/** A warning for each. */
+/** Returns one warning for each such listener. */
 export function unusableListeners(settings: Pick<Settings, 'listeners' | 'broker'>, hasUsers: boolean): string[] {
   return (settings.listeners ?? []).flatMap(listener => {
     const why = asksLogin(listener.protocol) ? whyUnusable(listener, settings.broker, hasUsers) : null

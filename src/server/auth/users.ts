@@ -1,4 +1,4 @@
-/** The users of a running node: how they log in, and the first of them. */
+/** Sets up authentication for a running node, and creates the initial users. */
 
 import { TidelogError } from '../../base/errors.ts'
 import { mechanismNumbers, type User } from '../../cluster/security-state.ts'
@@ -25,7 +25,7 @@ interface UserParts {
   readonly health: { warnOfSetting(warning: typeof anyAudience): void }
 }
 
-/** `store` is asked for each time: the node may go on with another state of its disk. */
+/** `store` is called on every use, because the node may switch to another state of its disk. */
 export function openUsers(store: () => SecurityStore, { settings, loginLog, log, health }: UserParts): Authenticator {
   const onRefusal = (client: string, why: string) => loginLog.refused(client, why)
   const { failedLoginDelayMs: failureDelayMs, tokens: how } = settings.broker.settings
@@ -34,7 +34,7 @@ export function openUsers(store: () => SecurityStore, { settings, loginLog, log,
     tokenLog.warn(anyAudience.message)
     health.warnOfSetting(anyAudience)
   }
-  // Loaded now: by the first login an update may have taken the file away.
+  // Load the module now. By the first authentication, an upgrade may have removed its file.
   const load = async (how: TokenSettings) => new (await import('./tokens.ts')).SignedTokens(how, nodeClock, tokenLog)
   const tokens = how === null ? null : whenLoaded(load(how))
   const users = () => store().state.users
@@ -42,8 +42,8 @@ export function openUsers(store: () => SecurityStore, { settings, loginLog, log,
 }
 
 /**
- * Throws `CONFIG` where keys for tokens are to be in a file and are not: else the first login would find that out. Those at an address may
- * come later.
+ * Throws `CONFIG` if the JWK set is configured as a file, and that file is unreadable or has no keys. Otherwise only
+ * the first authentication would reveal that. Keys at a URL may become available later.
  */
 export async function mustHaveTokenKeys({ broker }: Settings): Promise<void> {
   const url = broker.settings.tokens?.keysUrl
@@ -66,12 +66,12 @@ function hasKeys(text: string): boolean {
 }
 
 function whenLoaded(loading: Promise<Tokens>): Tokens {
-  // Whoever comes with a token hears of it.
+  // A load error is reported to each client that presents a token.
   loading.catch(() => {})
   return { check: async token => (await loading).check(token) }
 }
 
-/** What is kept of a password, as a command to the metadata has it. */
+/** Derives a password's SCRAM credentials, in the form that the metadata command needs. */
 export async function credentialsOf(user: string, password: string) {
   const keys = await keysOf(password, nodeRandom)
   return keys.map(({ mechanism, ...rest }) => ({ user, mechanism: mechanismNumbers[mechanism], ...rest }))
@@ -80,7 +80,7 @@ export async function credentialsOf(user: string, password: string) {
 export const namesUsers = ({ firstUser, jaasUsers = [] }: Settings): boolean =>
   firstUser !== null || jaasUsers.length > 0
 
-/** Makes the users that the settings name, and warns of listeners at which no client can authenticate even so. */
+/** Creates the users that the settings name, and warns of listeners at which still no client can authenticate. */
 export async function makeUsers(store: SecurityStore, settings: Settings, log: Logger): Promise<void> {
   await makeFirstUser(store, settings, log)
   await putJaasUsers(store, settings, log)
@@ -88,7 +88,10 @@ export async function makeUsers(store: SecurityStore, settings: Settings, log: L
     log.warn({ component: 'security' }, warning)
 }
 
-/** A broker does not stay down for its object store: a change that has taken effect here is copied when the store is back. */
+/**
+ * Stores users at startup. An object store outage must not keep the broker down, so it is enough that the change took
+ * effect locally. It is uploaded when the store is back.
+ */
 async function putAtStart(
   store: SecurityStore,
   credentials: Awaited<ReturnType<typeof credentialsOf>>,
@@ -104,19 +107,25 @@ async function putAtStart(
   }
 }
 
-/** As a super user. One of that name who is there stays as he is: a password that was changed is not changed back. */
+/**
+ * Creates the first user as a super user. An existing user with that name is left alone, so a changed password is not
+ * reset.
+ */
 async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log: Logger): Promise<void> {
   if (firstUser === null || store.state.users.has(firstUser.name)) return
   const { name: user, password } = firstUser
   const credentials = await credentialsOf(user, password)
   const { error, message } = await putAtStart(store, credentials, true, log)
-  // Another node of the cluster was quicker.
+  // Another node of the cluster created the user first.
   if (error === 'DUPLICATE_RESOURCE') return
   if (error !== 'NONE') throw new TidelogError('REFUSED', `the first user cannot be created: ${message}`)
   log.info({ component: 'security' }, `created the super user ${user}: from now on all clients must authenticate`)
 }
 
-/** As in Kafka, a password that was changed in the JAAS config holds from the next start on. */
+/**
+ * Creates or updates the users of the JAAS config. As in Kafka, a password changed there takes effect at the next
+ * start.
+ */
 async function putJaasUsers(
   store: SecurityStore,
   { jaasUsers, firstUser, broker }: Settings,
@@ -133,7 +142,7 @@ async function putJaasUsers(
     if (error !== 'NONE')
       throw new TidelogError('REFUSED', `the users of sasl.jaas.config cannot be created: ${message}`)
   }
-  // Users outlive the config that made them, which an operator who comes from Kafka does not expect.
+  // Stored users remain after they are removed from the config, which an operator who knows Kafka does not expect.
   const warn = (what: string, names: readonly string[], remedy: string) => {
     const shown = `${names.slice(0, namesShownMax).join(', ')}${names.length > namesShownMax ? ' …' : ''}`
     if (names.length > 0) log.warn({ component: 'security' }, `${what}: ${shown}; ${remedy}`)

@@ -1,6 +1,7 @@
 /**
- * What a start finds in its data directory, looked at before anything is written: Kafka's files, another user's, a copy that is not
- * whole, files of different times. People make these with `cp`, `chown` and backups; each is said in one line, with what to do.
+ * Checks the data directory at startup, before anything is written. It detects Kafka's files, files of another user, an
+ * incomplete copy, and files from different points in time. Operators cause these with `cp`, `chown` and backups. Each
+ * is reported in one line, with the remedy.
  */
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,10 +18,10 @@ import { loadWhole } from '../../log/whole-file.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { shardsWith } from '../settings/shards.ts'
 
-/** Of many partitions so many are looked at: owners change for all of them at once. */
+/** At most this many partition folders are checked, since ownership changes for all of them at once. */
 const foldersMax = 100
 
-/** Throws `CONFIG` for a directory that this process cannot use. Another one may be using it meanwhile. */
+/** Throws `CONFIG` if this process cannot use the directory. Safe to call while another process is using it. */
 export async function checkOwner(path: string): Promise<void> {
   const names = await fs.readdir(path)
   if (names.includes('meta.properties')) {
@@ -32,12 +33,15 @@ export async function checkOwner(path: string): Promise<void> {
   await checkAccess(path, [...own, ...journal, ...partitions.slice(0, foldersMax)])
 }
 
-/** Throws `CONFIG` where the directory is that of a machine with more shards: what the others have would be missing. */
+/**
+ * Throws `CONFIG` if the directory has data of more shards than are configured. The data of the extra shards would be
+ * missing.
+ */
 export async function checkShards(path: string, shards: number): Promise<void> {
   let there = 1
   for (const name of await fs.readdir(path)) {
     const withIt = shardsWith(name) ?? 1
-    // Without an identity it never was of any cluster.
+    // A shard directory without an identity file never belonged to a cluster.
     if (withIt > there && (await namesIn(join(path, name))).includes('identity')) there = withIt
   }
   if (there <= shards) return
@@ -45,20 +49,23 @@ export async function checkShards(path: string, shards: number): Promise<void> {
 }
 
 export interface Allowed {
-  /** To go on without what a copy lacks. */
+  /** Continue without the data that an incomplete copy lacks. */
   readonly acceptDataLoss: boolean
-  /** To begin a restore anew that was cut off. */
+  /** Restart an interrupted restore. */
   readonly restore: boolean
 }
 
-/** Throws `CORRUPT` for a directory that is not whole, unless that is accepted; false if it may have lost something. Nobody else may be using it. */
+/**
+ * Throws `CORRUPT` if the directory is incomplete, unless the operator has accepted that. Returns false if it may have
+ * lost data. No other process may be using the directory.
+ */
 export async function checkWhole(
   path: string,
   { acceptDataLoss, restore }: Allowed,
   journalDir = path,
 ): Promise<boolean> {
   const names = await fs.readdir(path)
-  // Of everything that a node writes the identity is the first, and of what a restore writes the last.
+  // A node writes the identity file first, and a restore writes it last.
   if (names.includes('metadata') && !names.includes('identity') && !restore) {
     const what = 'has metadata, but no file identity, as after an interrupted restore'
     throw refusal(path, 'CORRUPT', `${what}; start with --restore again, or ${advice}`)
@@ -96,7 +103,7 @@ function refusal(path: string, code: 'CONFIG' | 'CORRUPT', what: string): Tidelo
   return new TidelogError(code, `data directory ${path}: ${what}`)
 }
 
-/** Empty where there is no such folder. */
+/** Returns an empty list if the folder does not exist. */
 export async function namesIn(folder: string): Promise<string[]> {
   try {
     return await fs.readdir(folder)
@@ -124,7 +131,10 @@ async function checkAccess(path: string, names: readonly string[]): Promise<void
   }
 }
 
-/** What shows that the files were never together, as a copy over a newer directory leaves them; null where nothing does. */
+/**
+ * Returns evidence that the files are from different points in time, as after copying a backup over a newer directory.
+ * Returns null if there is none.
+ */
 async function findContradiction(
   path: string,
   journalDir: string,
@@ -133,7 +143,7 @@ async function findContradiction(
 ): Promise<string | null> {
   const disk = nodeDisk(path)
   const identity = await loadIdentity(disk)
-  // Each start is noted in the identity first.
+  // Each start is recorded in the identity file first, so no other file can know of more starts.
   if (
     identity !== null &&
     (await startsInMetadata(disk, identity)) > Math.max(identity.attempted, identity.confirmed)
@@ -154,21 +164,23 @@ async function findContradiction(
   const first = table?.fromFileSeq ?? 1
   const needed = lives.filter(seq => seq >= first).sort((a, b) => a - b)
   const gap = needed.findIndex((seq, index) => seq !== first + index)
-  // The newest file may have been begun and not written yet, but then no record waits in the journal, and of the tables before the
-  // newest one a power loss brings back those that were removed last.
+  // The first needed journal file may be absent if it was begun but not yet written. But then no record is only in the
+  // journal. The checkpoint numbers are also close together, because a power loss brings back only the most recently
+  // deleted checkpoints.
   const isWaiting = table?.segments.some(row => row.durableEnd > Math.max(row.flushedEnd, row.heldEnd)) === true
   if (needed.length === 0 && (isWaiting || areFarApart(tables))) {
     return `the journal ends before part ${first}, which is needed`
   }
   if (gap >= 0) return `the journal has no part ${first + gap}, and has part ${needed[gap]}`
-  // Tables of programs before do not say whose life wrote them. Files of the journal are used again in turn, and one that was passed over for
-  // long may mean nothing by itself.
+  // Checkpoints of earlier releases do not record which incarnation wrote them, so look for a very old journal file
+  // instead. Journal files are reused in rotation and one may be skipped for a long time, so it counts only together
+  // with a segment file that is too short.
   const oldest = Math.min(...lives)
   const short = oldest < first - journal.length ? await findShortSegment(path, table?.segments ?? []) : null
   return short && `${short} is shorter than what was synced, and the journal has part ${oldest} beside part ${first}`
 }
 
-/** A segment's file that has less than the table of checkpoints says. */
+/** Finds a segment file that is shorter than the checkpoint table says. */
 async function findShortSegment(
   path: string,
   rows: readonly { readonly segmentId: number; readonly flushedBytes: number }[],
@@ -189,7 +201,7 @@ function areFarApart(tables: readonly string[]): boolean {
   return Math.max(...numbers) - Math.min(...numbers) > 2
 }
 
-/** How many starts of this node the snapshot of the metadata knows of. */
+/** The number of starts of this node that the metadata snapshot records. */
 async function startsInMetadata(disk: Disk, { nodeId }: NodeIdentity): Promise<number> {
   const file = await loadWhole(disk, 'metadata', metadataFile)
   return file === null ? 0 : startsIn(fromFile(file).state, nodeId as NodeId)

@@ -1,10 +1,10 @@
-/** The data directory as the process finds or makes it. */
+/** Creates the data directory and checks that it is usable. */
 import * as fs from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
 
-/** Makes the directory if it is missing, so that it is still there after a power loss. Throws `CONFIG` when it cannot be used. */
+/** Creates the directory durably if it is missing. Throws `CONFIG` if it cannot be used. */
 export async function makeDataDir(dataDir: string): Promise<void> {
   const path = resolve(dataDir)
   try {
@@ -22,8 +22,8 @@ export async function makeDataDir(dataDir: string): Promise<void> {
 }
 
 /**
- * Makes a folder with those above it; gives back the outermost that was made, null where it was there. Not by Node's recursive
- * mkdir, which never returns where a folder can neither be found nor made, as under /proc.
+ * Creates a folder and its missing parents. Returns the outermost folder created, or null if the folder existed. Node's
+ * recursive mkdir is avoided because it hangs where a folder can neither be found nor created, as under /proc.
  */
 async function makeFolder(path: string): Promise<string | null> {
   const error = await tryMkdir(path)
@@ -38,7 +38,7 @@ async function makeFolder(path: string): Promise<string | null> {
   }
   const outermost = await makeFolder(dirname(path))
   const again = await tryMkdir(path)
-  // Somebody else may have made it meanwhile.
+  // Another process may have created it meanwhile.
   if (again !== null && again.code !== 'EEXIST') throw again
   return outermost ?? path
 }
@@ -50,7 +50,7 @@ async function tryMkdir(path: string): Promise<NodeJS.ErrnoException | null> {
   )
 }
 
-/** Syncs the folders that got a new name in them, from the innermost out. */
+/** Syncs the parent of each newly created folder, innermost first. */
 async function syncParents(path: string, firstMade: string): Promise<void> {
   for (let made = path; ; made = dirname(made)) {
     await syncFolder(dirname(made))

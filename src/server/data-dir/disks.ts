@@ -5,9 +5,11 @@ import { loadIdentity } from '../../cluster/identity.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { readLabel, writeLabel } from './labels.ts'
 
-/** Each directory says which of how many it is, so that any one of them may fail. */
+/**
+ * Each directory records its own index and the total count, so that the layout survives the failure of any one disk.
+ */
 export interface DiskLabel {
-  /** From 0 on. */
+  /** Zero-based. */
   readonly index: number
   readonly count: number
   readonly nodeId: number
@@ -17,7 +19,7 @@ const labelFile = 'disks'
 
 const labelOf = (dataDir: string) => readLabel<DiskLabel>(join(dataDir, labelFile), { index: 0, count: 0, nodeId: 0 })
 
-/** Null also for a disk that cannot be read: its own shard reports that. */
+/** Gives null for a directory without a label, and also for an unreadable disk, which its own shard reports. */
 export const labelsOf = (dataDirs: readonly string[]) =>
   Promise.all(dataDirs.map(one => labelOf(one).catch(() => null)))
 
@@ -26,7 +28,7 @@ export async function labelDisk(dataDir: string, label: DiskLabel): Promise<void
   if (known?.count !== label.count || known.nodeId !== label.nodeId) await writeLabel(join(dataDir, labelFile), label)
 }
 
-/** Throws `CONFIG` where a directory is given in another place than before, or without the others. */
+/** Throws `CONFIG` if a directory is given in a different position than before, or without the others. */
 export async function checkDisk(dataDir: string, given: Pick<DiskLabel, 'index' | 'count'>): Promise<void> {
   const known = await labelOf(dataDir)
   if (known === null || (known.index === given.index && known.count <= given.count)) return
@@ -38,8 +40,8 @@ export async function checkDisk(dataDir: string, given: Pick<DiskLabel, 'index' 
 }
 
 /**
- * Earlier releases used only the last of several `--data-dir`. True where that one has a node's data and nothing ties it to the others,
- * so that such a command line keeps its meaning.
+ * Earlier releases used only the last of several `--data-dir`. Returns true if the last has a node's data and nothing
+ * links it to the others, so that such a command line keeps its meaning.
  */
 export async function isOnlyLastUsed(dataDirs: readonly string[]): Promise<boolean> {
   if ((await labelsOf(dataDirs)).at(-1) !== null) return false

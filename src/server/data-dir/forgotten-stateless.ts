@@ -1,13 +1,13 @@
 /**
- * A start that forgets `--stateless` after its directory was deleted founds an ordinary cluster, in which all topics seem to be lost.
- * Clusters may share a store, and each keeps to its own folders, so this is a warning and not a refusal.
+ * If an operator forgets `--stateless` after the data directory was deleted, the node founds an ordinary cluster, and
+ * all topics seem lost. This only causes a warning, because clusters may share a store, each in its own folders.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { kindOf, nameOf } from '../../objects/cluster-kinds.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
 
-/** For the first start of an ordinary cluster. Null where the store has no stateless cluster that can be read. */
+/** Called at the first start of an ordinary cluster. Returns null if the store has no readable stateless cluster. */
 export async function forgottenStatelessWarning(store: ObjectStore): Promise<string | null> {
   for (const clusterId of (await clustersIn(store).catch(ignoreUnreadable)) ?? []) {
     const kind = await kindOf(store, clusterId).catch(ignoreUnreadable)

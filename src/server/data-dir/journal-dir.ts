@@ -1,11 +1,11 @@
 /**
- * A journal on a disk of its own (`--journal-dir`).
+ * Keeps the journal on a separate disk (`--journal-dir`).
  *
- *     data/journal       a file with a random id, in place of the folder; earlier releases cannot open it, and so lose nothing
+ *     data/journal       a file with a random id instead of the folder; earlier releases cannot open it, so they lose nothing
  *     fast/owner         the same id
  *     fast/journal/      the journal's files
  *
- * Every move draws a new id, so a journal that was left behind is never taken for the current one.
+ * Every move generates a new id, so a journal that was left behind is never mistaken for the current one.
  */
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
@@ -19,27 +19,33 @@ import { makeDataDir } from './data-dir.ts'
 import { readLabel, writeLabel } from './labels.ts'
 import { type DataDirLock, lockDataDir } from './lock.ts'
 
-/** `directory` is the other of the two, for messages and for a move. */
+/** The shape of both label files. `directory` is the path of the other directory, for error messages and moves. */
 const link = { id: '', directory: '' }
 const ownerFile = 'owner'
-/** A move's copy until the move is committed, and the original from just before that. */
+/**
+ * Temporary folder names during a move: the new copy until the move is committed, and the original, renamed just before
+ * the commit.
+ */
 const arriving = `${journalFolder}.moving-in`
 const leaving = `${journalFolder}.moving-out`
 
-/** Null where the journal is in the data directory. */
+/** Returns null if the journal is in the data directory. */
 export async function journalDirOf(dataDir: string): Promise<string | null> {
   return (await readLabel(join(dataDir, journalFolder), link))?.directory ?? null
 }
 
 export interface TakenJournalDir {
   readonly lock: DataDirLock
-  /** The data directory had a journal elsewhere, and goes on without it. */
+  /** True if the data directory had a journal in another directory, and continues without it. */
   readonly isLost: boolean
-  /** After all checks have passed: records that the two directories belong together. */
+  /** Records that the two directories belong together. Call it after all checks have passed. */
   bind(): Promise<void>
 }
 
-/** Checks and locks the journal directory of a locked data directory. Null where there is none. */
+/**
+ * Checks and locks the journal directory of a locked data directory. Returns null if no journal directory is
+ * configured.
+ */
 export async function takeJournalDir(
   dataDir: string,
   given: string | null,
@@ -66,7 +72,7 @@ export async function takeJournalDir(
       'if that disk is lost, start with --accept-data-loss to continue without the newest records and topics'
     throw refusal(path, `does not have the journal of ${dataDir}, and may not be mounted; ${advice}`)
   }
-  // Before the lock too: a refused start leaves nothing on an empty mount point.
+  // Also check before locking, so that a refused start leaves no files on an empty mount point.
   await check()
   await makeDataDir(path)
   const lock = await lockDataDir(path)
@@ -88,8 +94,9 @@ export async function takeJournalDir(
 }
 
 /**
- * Moves the journal of a data directory, which the caller has taken, to `to`; that may be the data directory itself. The entry `journal`
- * in the data directory says at every moment which copy counts, so a move that is interrupted loses nothing.
+ * Moves the journal to `to`, which may be the data directory itself. The caller must hold the data directory's lock. At
+ * every moment, the entry `journal` in the data directory identifies the valid copy, so an interrupted move loses
+ * nothing.
  */
 export async function moveJournal(dataDir: string, to: string): Promise<void> {
   const from = (await journalDirOf(dataDir)) ?? dataDir
@@ -119,7 +126,10 @@ export async function moveJournal(dataDir: string, to: string): Promise<void> {
   for (const name of [journalFolder, ownerFile]) await fs.rm(join(from, name), { recursive: true, force: true })
 }
 
-/** Where `journal` is missing, the move's folder is complete and takes its place. Otherwise that folder does not count. */
+/**
+ * Finishes an interrupted move. If `journal` is missing, the move's temporary folder is complete and is renamed to it.
+ * Otherwise the temporary folder is deleted.
+ */
 async function finishMove(path: string): Promise<void> {
   const names = await namesIn(path)
   for (const name of [leaving, arriving].filter(one => names.includes(one))) {
@@ -154,7 +164,7 @@ async function mustBeUnused(path: string, dataDir: string): Promise<void> {
   const names = await namesIn(path)
   if (names.includes('identity')) throw refusal(path, 'is a data directory; choose an empty directory')
   const owner = await readLabel(join(path, ownerFile), link)
-  // A move that was committed and not finished has left the only copy under another name.
+  // A move that was committed but not finished has left the only copy under a temporary name.
   const ownersLink = owner === null ? null : await readLabel(join(owner.directory, journalFolder), link)
   const isPromised = owner !== null && ownersLink?.id === owner.id
   if (!isPromised && (await namesIn(join(path, journalFolder))).length === 0) return

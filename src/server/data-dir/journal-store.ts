@@ -1,4 +1,7 @@
-/** Checks the folder of `--journal-store` before a start changes anything. It has to outlive the node, so it shares no folder with its data. */
+/**
+ * Checks the folder of `--journal-store` before startup changes anything. The folder has to outlive the node, so it
+ * must not overlap with the node's data.
+ */
 import { accessSync, constants, existsSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, parse, resolve, sep } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
@@ -8,7 +11,10 @@ type Folders = Pick<Settings, 'dataDir' | 'journalStore' | 'journalDir' | 'disks
 
 const linksMax = 40
 
-/** Throws `CONFIG`. Returns a warning where the folder is unlikely to be a volume of its own; else null. */
+/**
+ * Throws `CONFIG` for an unusable folder. Returns a warning if the folder is probably not on a separate volume, and
+ * null otherwise.
+ */
 export function checkJournalStore({ journalStore, dataDir, disks = [], journalDir, store }: Folders): string | null {
   if (journalStore === undefined) return null
   const refusal = (why: string) => new TidelogError('CONFIG', `--journal-store ${resolve(journalStore)} ${why}`)
@@ -40,13 +46,13 @@ export function checkJournalStore({ journalStore, dataDir, disks = [], journalDi
 
 const isWithin = (path: string, folder: string) => join(path, sep).startsWith(join(folder, sep))
 
-/** From the path itself up. */
+/** The path itself, then each parent up to the root. */
 const ancestorsOf = (path: string): string[] =>
   dirname(path) === path ? [path] : [path, ...ancestorsOf(dirname(path))]
 
 const nearestExisting = (path: string) => ancestorsOf(path).find(existsSync) as string
 
-/** Also of a path that does not exist yet, or is a symbolic link to such a one. */
+/** Resolves symbolic links, even if the path or a link's target does not exist yet. */
 function realPath(given: string, links = 0): string {
   const path = resolve(given)
   if (existsSync(path)) return realpathSync(path)

@@ -1,4 +1,4 @@
-/** Small JSON files by which directories on different disks say that they belong together. */
+/** Small JSON files that record which directories on different disks belong together. */
 import * as fs from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
@@ -7,7 +7,7 @@ import { syncFolder } from '../../platform/disk/folder-sync.ts'
 const version = 1
 const absent: ReadonlySet<string | null> = new Set(['ENOENT', 'ENOTDIR', 'EISDIR'])
 
-/** Null where there is no such file. `example` gives the fields and their types. */
+/** Returns null if the file does not exist. `example` gives the required fields and their types. */
 export async function readLabel<T extends object>(path: string, example: T): Promise<T | null> {
   const text = await fs.readFile(path, 'utf8').catch(error => {
     if (absent.has(systemCode(error))) return null

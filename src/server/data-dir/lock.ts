@@ -1,10 +1,10 @@
 /**
- * At most one process uses a data directory. It holds two things that the kernel frees with it, because a file with a process id
- * goes wrong exactly after a kill, when somebody else has that id:
+ * Ensures that at most one process uses a data directory. A PID file would fail after a kill, when another process may
+ * have the same id. The owner instead holds two things that the kernel releases when the process dies:
  *
- * - a lock on the file `.lock` in the directory, which counts for every process of the machine, in whatever container;
- * - a listening socket, which says who has the directory, and which is the whole lock of earlier releases. On Linux its name is
- *   abstract, made of the directory's device and inode; elsewhere it is a file in the directory.
+ * - A lock on the file `.lock` in the directory. It applies to every process on the machine, in any container.
+ * - A listening socket that reports the owner's PID. Earlier releases use only this socket as their lock. On Linux it
+ *   has an abstract name, made of the directory's device and inode. On other systems it is a file in the directory.
  */
 import * as fs from 'node:fs/promises'
 import * as net from 'node:net'
@@ -20,26 +20,27 @@ import {
 } from '../../platform/disk/file-lock.ts'
 import { locksStayHere } from '../../platform/disk/mounts.ts'
 
-/** How long the holder of a lock has to say who it is. */
+/** How long to wait for the lock's holder to send its PID. */
 const introductionMsMax = 500
 /**
- * How long a start waits for a lock whose holder does not answer. That may be a process that was killed, whose last writes are still on their way
- * (`platform/native/io-ring.ts`); nothing tells it from one that lives in another container.
+ * How long startup waits for a lock whose holder does not respond. The holder may be a killed process whose last writes
+ * are still in flight (`platform/native/io-ring.ts`). That cannot be distinguished from a running process in another
+ * container.
  */
 const lastWritesMsMax = 5_000
 
 export interface DataDirLock {
-  /** Whom it cannot keep out, and why, as a sentence; null where it keeps out everybody. */
+  /** A warning that says which processes the lock cannot keep out, and why. Null if it keeps out all of them. */
   readonly gap: string | null
-  /** For writes that may outlast this process; null where the file has no lock. */
+  /** A hold on the lock for writes that may outlast this process. Null if the file could not be locked. */
   lasting(): LastingLock | null
   /** Lets another process have the directory. */
   release(): Promise<void>
 }
 
 /**
- * Locks a directory that exists; throws `DATA_DIR_IN_USE` when another process, or this one, has it. The platform is a
- * parameter so that each kind of socket is tested everywhere.
+ * Locks an existing directory. Throws `DATA_DIR_IN_USE` if another process, or this one, already has it. The platform
+ * is a parameter so that each kind of socket can be tested on any system.
  */
 export async function lockDataDir(dataDir: string, platform = process.platform): Promise<DataDirLock> {
   const path = resolve(dataDir)
@@ -67,7 +68,7 @@ async function lockFile(path: string, socketName: string, waitMs: number): Promi
   const first = await tryLockFile(file)
   if (first !== 'taken') return first
   const holder = await askHolder(socketName)
-  // One that is just ending may have let the connection in.
+  // Wait unless the holder sent its PID. A process that is exiting may still have accepted the connection.
   const last = holder ? first : await awaitLockFile(file, waitMs)
   if (last === 'taken') throw inUse(path, holder)
   return last
@@ -90,7 +91,7 @@ function inUse(path: string, holder: string | null): TidelogError {
   )
 }
 
-/** Whether the kernel keeps the name itself, so that nothing of it outlives its process. */
+/** Whether the socket's name exists only in the kernel, and so disappears with its process. */
 const isKernelName = (name: string) => name.startsWith('\0') || name.startsWith('\\\\.\\')
 
 async function socketName(path: string, platform: NodeJS.Platform): Promise<string> {
@@ -99,14 +100,15 @@ async function socketName(path: string, platform: NodeJS.Platform): Promise<stri
   return `${platform === 'linux' ? '\0' : '\\\\.\\pipe\\'}tidelog-data-${dev}-${ino}`
 }
 
-/** Null where no socket can be had and the file's lock is enough. */
+/** Returns null if the socket cannot be created but the file lock is held, which is enough. */
 async function takeSocket(path: string, name: string, lock: FileLock | null): Promise<net.Server | null> {
   try {
     const socket = await listen(name)
     if (socket !== null) return socket
     const holder = await askHolder(name)
     if (holder !== null) throw inUse(path, holder)
-    // Left by a process that is gone. Whoever else finds it so waits for the file's lock.
+    // The socket file was left by a dead process. Removing it is safe, because any competing process waits for the file
+    // lock.
     if (!isKernelName(name)) await fs.rm(name, { force: true })
     const retried = await listen(name)
     if (retried !== null) return retried
@@ -117,7 +119,7 @@ async function takeSocket(path: string, name: string, lock: FileLock | null): Pr
   throw inUse(path, null)
 }
 
-/** Null when somebody listens there already, or did. */
+/** Returns null if the name is in use, by a running process or as a stale socket file. */
 function listen(name: string): Promise<net.Server | null> {
   return new Promise((resolve, reject) => {
     const server = net.createServer(socket => {
@@ -130,7 +132,10 @@ function listen(name: string): Promise<net.Server | null> {
   })
 }
 
-/** The holder's process id; empty when it has the lock and says nothing, null when nobody answers. */
+/**
+ * Returns the holder's PID. The result is empty if the holder accepts the connection but sends nothing, and null if the
+ * connection fails.
+ */
 function askHolder(name: string): Promise<string | null> {
   return new Promise(resolve => {
     const socket = net.connect(name)

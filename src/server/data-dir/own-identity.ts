@@ -1,4 +1,4 @@
-/** Whether the data directory is of the node that this process was told to be. */
+/** Checks that the data directory belongs to the configured node id. */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
 import { loadIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
@@ -7,8 +7,8 @@ import { nodeRandom } from '../../platform/random.ts'
 import type { Settings } from '../settings/types.ts'
 
 /**
- * Throws `CONFIG` for another node's directory. A new one becomes this node's at once where it is by itself; in a cluster, that waits for
- * the others. Nobody else may be using the directory.
+ * Throws `CONFIG` for another node's directory. A standalone broker claims a new directory at once, while a cluster
+ * node first waits for the other nodes. No other process may be using the directory.
  */
 export async function settleNodeId(
   { dataDir, nodeId: given, cluster, isStateless }: Settings,

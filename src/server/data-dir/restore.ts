@@ -1,7 +1,7 @@
 /**
- * What a start does with its data directory and the object store before anything is opened: `--restore` fills an empty directory,
- * `--take-over` goes on from one although the cluster was restored elsewhere. `objects/restore/restoring.ts` has the steps; here is what keeps
- * people from losing something by them.
+ * Handles `--restore` and `--take-over` at startup, before anything is opened. `--restore` fills an empty data
+ * directory from the object store. `--take-over` continues from an existing directory although the cluster was restored
+ * on other nodes. The steps are in `objects/restore/restoring.ts`. This file has the safety checks against data loss.
  */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
@@ -37,22 +37,28 @@ export interface RestoreParts {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** How this node reaches the others; undefined for clear text. */
+  /** The transport to the other nodes. Undefined for plaintext. */
   readonly transport: PeerTransport | undefined
-  /** For people: what the start waits for; null: nothing any more. */
+  /** Reports to the operator what startup is waiting for. Called with null when the wait is over. */
   readonly onWait: (until: string | null) => void
   readonly signal: AbortSignal
 }
 
-/** Nodes that live put a copy of the metadata at least this often while something changes. */
+/**
+ * How many metadata upload intervals a restore waits for signs of a running cluster. While the metadata changes,
+ * running nodes upload a snapshot at least once in that time.
+ */
 const intervalsWaited = 3
-/** A node that has not answered in this time is taken to be down: long enough for TLS over a distance, on a busy machine. */
+/**
+ * A node that does not respond in this time is presumed down. It is long enough for a TLS handshake over a long
+ * distance on a busy machine.
+ */
 const askMs = 10_000
 
-/** Nobody else may be using the directory. */
+/** No other process may be using the data directory. */
 export async function settleStore(parts: RestoreParts): Promise<void> {
   const { settings, disk } = parts
-  // Where nothing is asked for, the metadata are read once, by the node itself.
+  // Without these flags, skip reading the metadata here. The node reads it once, later.
   if (!settings.restore && !settings.takeOver && !settings.acceptDataLoss) return
   const own = await ownDirectory(disk)
   if (settings.restore && (await isToBeRestored(settings, disk, own))) {
@@ -67,7 +73,10 @@ async function ownDirectory(disk: Disk): Promise<OwnDirectory | null> {
   return { identity, metadata: file === null ? null : decodeMetadata(fromFile(file).state) }
 }
 
-/** A directory that was restored is started as any other, so that the flag may stay in a container's command. */
+/**
+ * Returns false for a directory that was already restored, which starts normally. `--restore` can therefore stay in a
+ * container's command.
+ */
 async function isToBeRestored({ dataDir }: Settings, disk: Disk, own: OwnDirectory | null): Promise<boolean> {
   if ((own?.metadata?.restoredFrom ?? 0) > 0) return false
   const names = await disk.list('.')
@@ -105,7 +114,7 @@ async function restore(parts: RestoreParts): Promise<void> {
   report(log, clusterId, restored)
 }
 
-/** `given`: the id of one, as `--restore` may name it where the store has several. */
+/** `given` may be a cluster id, which `--restore` can name if the store has several clusters. */
 async function chooseCluster(store: ObjectStore, given: Settings['restore']): Promise<string> {
   const found = await clustersIn(store)
   const wanted = typeof given === 'string' ? found.filter(id => id === given || nameOf(id) === given) : found
@@ -118,12 +127,16 @@ async function chooseCluster(store: ObjectStore, given: Settings['restore']): Pr
 const nothingThere = (whose: string) =>
   new TidelogError('CONFIG', `the store has no metadata snapshot ${whose}: nothing can be restored; correct --store`)
 
-/** One disk of a cluster that lives is filled by the others. */
+/**
+ * Refuses a restore if another node of the cluster is running. An empty disk in a running cluster is refilled by
+ * replication instead.
+ */
 async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts: RestoreParts): Promise<void> {
   const { nodeId, listen, secret } = settings
   const others = foundersOf(settings)
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
-  // Else others with empty directories, who are asking too, would found a cluster beside it.
+  // Announce the cluster id. Otherwise other nodes with empty directories, which are probing too, would found a second
+  // cluster.
   const self = { clusterId: clusterId as TopicId }
   const peers = await Peers.listen({ nodeId, listen, peers: others, secret }, { ...parts, featureLevels, self })
   try {
@@ -139,7 +152,10 @@ async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts
   }
 }
 
-/** A snapshot, a part of the metadata log or a heartbeat that comes during the wait is of a node that runs. */
+/**
+ * Refuses a restore if the cluster still writes to the store. A new snapshot, metadata log part or heartbeat during the
+ * wait means that a node is running.
+ */
 async function refuseIfBusy(clusterId: string, parts: RestoreParts): Promise<void> {
   const { settings, store, clock, onWait, signal, log } = parts
   const waitMs = intervalsWaited * settings.broker.settings.archive.metadataMs
@@ -162,7 +178,7 @@ async function refuseIfBusy(clusterId: string, parts: RestoreParts): Promise<voi
   )
 }
 
-/** Each controller begins with a snapshot, so the newest one names the writer. */
+/** Each controller begins by uploading a snapshot, so the newest snapshot names the node that is writing. */
 async function newestWrites(store: ObjectStore, clusterId: string) {
   const found = await listMetadata(store, clusterId)
   const newest = found.copies.at(-1)
@@ -188,7 +204,10 @@ function report(log: Logger, clusterId: string, { nodeId, era, topics, volumes }
   log.info({ ...about, topics: topics.length }, 'the cluster is restored from its store')
 }
 
-/** A broker does not stay down for its archive: where the store does not answer, the next start takes over. */
+/**
+ * Takes over the object store. An outage of the store must not keep the broker down, so after a failed request the
+ * takeover is left to the next start.
+ */
 async function goOn(parts: RestoreParts, own: OwnDirectory): Promise<void> {
   const { settings, log } = parts
   const may = { leaveRestored: settings.takeOver, leaveNewer: settings.acceptDataLoss }
@@ -203,7 +222,7 @@ async function goOn(parts: RestoreParts, own: OwnDirectory): Promise<void> {
   }
 }
 
-/** Waits for a store that is busy or away, as long as the process is wanted, and says so. */
+/** Wraps the store so that it retries and logs while the store is busy or unavailable, until the process shuts down. */
 function awaitedStore({ store, clock, signal, log, onWait }: RestoreParts): ObjectStore {
   return retryingStore(store, async (waitMs, error) => {
     if (needsOperator(error)) throw error

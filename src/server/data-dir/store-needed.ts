@@ -1,4 +1,7 @@
-/** A start without an object store, though topics have records in one: people forget an option, and would find their history gone. */
+/**
+ * Refuses to start without an object store if topics have records in one. An operator who forgot the option would
+ * otherwise find the older records gone.
+ */
 
 import { TidelogError } from '../../base/errors.ts'
 import { isStored } from '../../chain/segment.ts'
@@ -7,7 +10,7 @@ import type { Metadata, Topic } from '../../cluster/metadata.ts'
 
 const namesMax = 10
 
-/** Throws `CONFIG` with the topics and the store that they need. */
+/** Throws `CONFIG`, naming the topics and the store that they need. */
 export function refuseWithoutStore({ topics, storeUrl }: Metadata): void {
   const names = [...topics.values()].filter(isInStore).map(({ name }) => name)
   if (names.length === 0) return

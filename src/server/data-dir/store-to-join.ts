@@ -1,4 +1,7 @@
-/** A new node compares its `--store` with the cluster's before it registers: a member that cannot start leaves the cluster degraded. */
+/**
+ * A joining node compares its `--store` with the cluster's before it registers. A registered node that cannot start
+ * would leave the cluster degraded.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
@@ -7,11 +10,14 @@ import { openStore } from '../../platform/store/open.ts'
 import { type StorePlace, storeText } from '../../platform/store/place.ts'
 import type { Admitted } from '../../wire/peer-join.ts'
 
-/** A cluster records its store a moment before it puts its first snapshot there. */
+/** The check is retried, because a cluster records its store's URL shortly before it uploads its first snapshot. */
 const attemptsMax = 4
 const pauseMs = 1000
 
-/** Throws `CONFIG`. Another URL than the cluster's may name the same store, as a volume that is mounted at another path does. */
+/**
+ * Throws `CONFIG` unless the node uses the cluster's store. A different URL may name the same store, such as a volume
+ * that is mounted at another path.
+ */
 export async function mustShareStore(place: StorePlace | null, admitted: Admitted, clock: Clock): Promise<void> {
   const { clusterId, storeUrl = '' } = admitted
   if (storeUrl === '') return
@@ -31,7 +37,7 @@ export async function mustShareStore(place: StorePlace | null, admitted: Admitte
   }
 }
 
-/** False also where the store does not tell: the check at every first start reports that. */
+/** Also returns false if the store is unavailable. The store check at every first start reports that. */
 async function lacksCluster(store: ObjectStore, clusterId: string): Promise<boolean> {
   try {
     return (await listMetadata(store, clusterId)).copies.length === 0

@@ -1,4 +1,7 @@
-/** Taking the data directory for this process, in the order that leaves a directory which it cannot have as it was. */
+/**
+ * Checks and locks the data directory for this process. The steps are ordered so that a rejected directory is left
+ * unchanged.
+ */
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { keptFolder } from '../../backup/keeping-disk.ts'
@@ -13,24 +16,24 @@ import { takeJournalDir } from './journal-dir.ts'
 import { type DataDirLock, lockDataDir } from './lock.ts'
 
 export interface TakeOptions {
-  /** Whether to go on without what a copy lacks. */
+  /** Whether to continue without the data that an incomplete copy lacks. */
   readonly acceptDataLoss: boolean
-  /** Whether a restore that was cut off may be begun anew. */
+  /** Whether an interrupted restore may be restarted. */
   readonly restore?: boolean
   readonly isStateless?: boolean
-  /** Other nodes may rely on what it has stored. */
+  /** True for a cluster node, on whose stored data other nodes may rely. */
   readonly isMember?: boolean
   /** How many shards the machine has (`server/settings/shards.ts`). */
   readonly shards?: number
-  /** Which of several data disks it is. */
+  /** The directory's position among several data disks. */
   readonly disk?: Pick<DiskLabel, 'index' | 'count'> | null
   readonly journalDir?: string | null | undefined
   readonly warn: (message: string) => void
 }
 
 /**
- * Makes the directory if it is missing, and keeps every other process out of it; what that cannot keep out is warned of. One that
- * cannot be used, or is not whole, is refused before any of its files is changed.
+ * Creates the directory if it is missing, and locks it against all other processes. Warns if the lock cannot keep all
+ * of them out. An unusable or incomplete directory is rejected before any of its files is changed.
  */
 export async function takeDataDir(
   dataDir: string,
@@ -62,7 +65,7 @@ export async function takeDataDir(
     else {
       const isWhole = await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
       await checkOrdinary(path)
-      // Before a new journal hides the loss.
+      // Record the loss now, before a new journal hides it.
       if (isMember && (!isWhole || journal?.isLost === true)) await noteLostState(path)
     }
     await journal?.bind()
@@ -70,7 +73,7 @@ export async function takeDataDir(
     await release()
     throw error
   }
-  // What a backup still needed when the process before was killed.
+  // Remove the files that were kept for a running backup when the previous process was killed.
   await rm(join(path, keptFolder), { recursive: true, force: true })
   for (const { gap } of locks) if (gap !== null) warn(gap)
   return { ...lock, release }
@@ -79,12 +82,12 @@ export async function takeDataDir(
 async function noteLostState(path: string): Promise<void> {
   const disk = nodeDisk(path)
   const identity = await loadIdentity(disk)
-  // One that rejoins, or goes on as a backup, promises nothing.
+  // Skip a node that is rejoining or continuing from a backup. The cluster does not rely on its earlier state.
   if (identity !== null && identity.confirmed > 0 && identity.newLife === goesOn)
     await saveIdentity(disk, { ...identity, hasLostState: true })
 }
 
-/** A stateless node needs nothing of a directory that is not whole, and has it emptied. */
+/** A stateless node needs nothing from an incomplete directory, so it marks the directory to be emptied. */
 async function checkStateless(path: string): Promise<void> {
   const disk = nodeDisk(path)
   const identity = await statelessIdentity(disk)
@@ -97,7 +100,7 @@ async function checkStateless(path: string): Promise<void> {
   }
 }
 
-/** Whatever is wrong with an identity that cannot be read is reported when it is needed. */
+/** Rejects the directory of a stateless cluster. An unreadable identity file is reported later, when it is needed. */
 async function checkOrdinary(path: string): Promise<void> {
   const identity = await loadIdentity(nodeDisk(path)).catch(() => null)
   if (identity === null || identity.statelessEra === notStateless) return

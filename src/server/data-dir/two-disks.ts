@@ -3,7 +3,10 @@ import type { Disk } from '../../io/disk.ts'
 import { journalFolder } from '../../log/journal-files.ts'
 
 export function withJournalOn(data: Disk, journal: Disk): Disk {
-  /** Journal files that a backup has set aside. They cannot be renamed to another file system, so they stay on theirs. */
+  /**
+   * Journal files that a backup has set aside. They stay on the journal's disk, because a rename cannot cross file
+   * systems.
+   */
   const setAside = new Set<string>()
   const diskOf = (path: string) =>
     path === journalFolder || path.startsWith(`${journalFolder}/`) || setAside.has(path) ? journal : data
@@ -12,7 +15,7 @@ export function withJournalOn(data: Disk, journal: Disk): Disk {
     open: (path, mode) => diskOf(path).open(path, mode),
     async list(path) {
       const names = await diskOf(path).list(path)
-      // That entry only points to the journal directory, and is there before any data.
+      // Hide the `journal` entry: it only points to the journal directory, and exists before any data does.
       return path === '.' ? names.filter(name => name !== journalFolder) : names
     },
     makeDirectory: path => diskOf(path).makeDirectory(path),

@@ -1,16 +1,18 @@
-/** Answers that need no route: a status and an object, on a request or on a socket that Node has no response for. */
+/** Writes JSON responses outside the router: to a request, or to a raw socket for which Node has no response object. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { nowMs } from '../../platform/real-time.ts'
 import { type Problem, problemStatus } from './problem.ts'
 
-/** Imported as a module, Node would load its whole fetch and WebSocket client for the names that this module exports too. */
+/**
+ * An ES import would make Node load its whole fetch and WebSocket client, because `node:http` also exports their names.
+ */
 const http = process.getBuiltinModule('node:http')
 
 export const methods = 'GET, HEAD, OPTIONS'
 
-/** What is left of the request is not read: the connection ends with the answer. */
+/** Sends an error response. An unread request body is not drained: the connection closes after the response. */
 export function refuse(request: IncomingMessage, response: ServerResponse, refusal: Problem, allow = methods): void {
   if ((hasBody(request) && !request.readableEnded) || refusal.code === 'BAD_REQUEST')
     response.setHeader('connection', 'close')
@@ -18,7 +20,7 @@ export function refuse(request: IncomingMessage, response: ServerResponse, refus
   answer(request, response, problemStatus[refusal.code], refusal)
 }
 
-/** Returns the size of the body. */
+/** Sends a JSON response, and returns the size of its body. */
 export function answer({ method }: IncomingMessage, response: ServerResponse, status: number, value: unknown): number {
   const body = `${JSON.stringify(value)}\n`
   const headers = { ...answerHeaders, 'content-length': Buffer.byteLength(body) }
@@ -26,7 +28,7 @@ export function answer({ method }: IncomingMessage, response: ServerResponse, st
   return headers['content-length']
 }
 
-/** What else a refusal must say (RFC 9110, 15.5.2, 15.5.6 and 15.5.22). */
+/** The headers that an error response requires (RFC 9110, 15.5.2, 15.5.6 and 15.5.22). */
 export function headersOf(
   { code }: Problem,
   request: IncomingMessage | null,
@@ -47,7 +49,7 @@ const answerHeaders = {
   'x-content-type-options': 'nosniff',
 } as const
 
-/** On a socket that Node has no response for. */
+/** Sends an error response on a raw socket, for which Node has no response object. */
 export function refuseRaw(socket: Duplex, refusal: Problem): void {
   const status = problemStatus[refusal.code]
   const body = `${JSON.stringify(refusal)}\n`

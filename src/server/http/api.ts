@@ -1,4 +1,4 @@
-/** `/api/v1`: topics, groups and the node as JSON, read-only. Shapes are promised in docs/http.md. */
+/** `/api/v1`: topics, groups and the node as read-only JSON. docs/http.md guarantees the response formats. */
 import { topicIdText } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
 import type { GroupView } from '../../broker/gateway/group-view.ts'
@@ -16,12 +16,12 @@ import { HttpProblem } from './problem.ts'
 import type { ReadCall } from './route.ts'
 import { breathe, type Seen } from './subject.ts'
 
-/** Partitions that are looked at without a breath. */
+/** The number of partitions processed before yielding to the event loop. */
 const stepMax = 500
 const segmentsMax = 1_000
-/** Of one answer: chains of many partitions come in turns. */
+/** Limits for one group's response: committed offsets, and lookups of their lag in seconds. */
 const groupBounds = { offsetsMax: 10_000, lookUpsMax: 500 }
-/** A name is compared with so many others to find the one that was meant. */
+/** The most names that an unknown name is compared with, for a "did you mean" hint. */
 const candidatesMax = 500
 
 export async function listTopics({ see }: Seen, { query }: ReadCall) {
@@ -191,7 +191,7 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
         : null,
     })),
     offsets,
-    // Who has committed nothing may begin at either end: how far it is behind is not known.
+    // The lag is unknown for a group without committed offsets, which may start at either end of the log.
     lag: offsets.length === 0 ? null : sumOf(offsets, ({ lag }) => lag),
     lagSeconds: known.length === 0 || known.length < offsets.length ? null : Math.max(...known),
     leftOut,
@@ -242,7 +242,7 @@ export async function describeNode(subject: Seen) {
   }
 }
 
-/** Partitions that are told of one by one: what is wrong with many is the same mostly. */
+/** The most affected partitions that are listed individually. If there are many, they usually have the same problem. */
 const affectedMax = 100
 
 export async function describeCluster({ see, engine, doors }: Seen) {
@@ -258,7 +258,7 @@ export async function describeCluster({ see, engine, doors }: Seen) {
     clusterId,
     status,
     controller,
-    // Who was asked.
+    // The node that served this request.
     node: self,
     nodes: nodes.map(
       ({

@@ -29,17 +29,20 @@ export interface AppOptions {
   /** Stopped when the node stops. */
   readonly waits: Waits
   readonly callers: Callers
-  /** Charged for long answers. */
+  /** The request rate limit, which is charged extra for large responses. */
   readonly pace: Pace
-  /** Told of what a route threw that is no answer. */
+  /** Called when a route throws an unexpected error. */
   readonly onFault: (error: unknown, path: string) => void
 }
 
 const quotaWaitMsMax = 5_000
-/** An answer counts for one more request with each so many bytes: that is about what it takes to make them, or only to send. */
+/**
+ * A response is charged as one extra request for each `madeBytes` that must be generated, or each `sentBytes` that only
+ * have to be sent. Either costs about as much as a request.
+ */
 const madeBytes = 64 * 1024
 const sentBytes = 4 * 1024 * 1024
-/** Of answers that their clients have not taken yet, all together. */
+/** The limit on the total size of responses that clients have not read yet. */
 const unsentBytesMax = 64 << 20
 
 export function buildApp(options: AppOptions): App {
@@ -103,7 +106,7 @@ class ReadService {
       const result = await withinQuota(subject, caller, () => route.run(seen, call))
       // The metrics are the same for all clients, and reading them does not keep a session alive.
       if (result instanceof Encoded) return result
-      // It may have waited for its quota, for its turn or for other nodes.
+      // Check the credentials again. The request may have waited for its quota, in a queue or for other nodes.
       callers.confirm(caller)
       if (!(result instanceof Streamed)) return result
       this.#streams.requireRoom()
@@ -149,7 +152,7 @@ class ReadService {
   }
 }
 
-/** The signal of one request. Most routes never ask for it. */
+/** The abort signal of one request. It is created on demand, because most routes never use it. */
 class RequestWait {
   readonly #waits: Waits
   readonly #request: IncomingMessage
@@ -170,7 +173,7 @@ class RequestWait {
     return this.#wait.signal
   }
 
-  /** Also ends what the route has left running. */
+  /** Also aborts any work that the route has left running. */
   end(): void {
     if (this.#wait === null) return
     this.#abort()
@@ -193,7 +196,10 @@ function refuseStrangers(
   )
 }
 
-/** Who has used more of the event loop than his quota allows, here or by Kafka's protocol, is answered later; who would have to wait for long hears when to come again. */
+/**
+ * Enforces the `request_percentage` quota, which HTTP shares with the Kafka protocol. A client over its quota is
+ * delayed. If the delay would be long, the request is rejected with a time to retry.
+ */
 async function withinQuota<T>(
   { broker, clock }: Subject,
   { principal, alias, clientHost }: Caller,
@@ -213,14 +219,17 @@ const seeDocs = 'see docs/http.md'
 const failed = problem('FAILED', 'the request failed on the broker', "see the broker's log")
 const busy = problem('BUSY', 'too many clients are not reading their responses', 'try again in a moment')
 
-/** Metrics are made once for all who ask, and come as bytes. */
+/**
+ * The extra cost of a response, in requests. A `Buffer` is the metrics page, which is generated once for all scrapers
+ * and costs only its sending.
+ */
 function costOf(given: string | Encoded): number {
   return Math.floor(typeof given === 'string' ? given.length / madeBytes : given.bytes.length / sentBytes)
 }
 
 const jsonType = 'application/json; charset=utf-8'
 
-/** What is shorter goes into a packet or two as it is. */
+/** Shorter responses are not compressed, since they fit into a packet or two. */
 const packedBytesMin = 2_048
 
 /** A JSON response as it is sent. It ends with a newline, for people at a terminal. */
@@ -233,7 +242,10 @@ async function packedFor({ headers }: IncomingMessage, json: string) {
 class UnsentAnswers {
   #bytes = 0
 
-  /** Whether there is room for an answer, until it is sent or its client is gone. */
+  /**
+   * Reserves memory for a response until it is sent or its client disconnects. Returns false if the limit would be
+   * exceeded.
+   */
   take(bytes: number, response: ServerResponse): boolean {
     const { socket } = response.req
     if (this.#bytes + bytes > withinBudget('ceiling', unsentBytesMax)) return false
@@ -244,7 +256,7 @@ class UnsentAnswers {
       socket.off('close', release)
       this.#bytes -= bytes
     }
-    // Answers behind others of their connection are told nothing when it ends.
+    // Also listen on the socket: a response queued behind others gets no `close` event when the connection ends.
     response.on('close', release)
     socket.on('close', release)
     return true
@@ -262,7 +274,7 @@ function write(response: ServerResponse, status: number, headers: OutgoingHttpHe
   response.end(response.req.method === 'HEAD' ? undefined : body)
 }
 
-/** As much of a path as is repeated to the client or in a log. */
+/** The URL's path, truncated for error messages and logs. */
 function pathOf(url: string): string {
   return (url.split('?', 1)[0] ?? '').slice(0, 200)
 }

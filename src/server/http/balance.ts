@@ -2,14 +2,14 @@
 import type { BalanceStatus } from '../../cluster/control/load-reports.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 
-/** Null without a recent report from the controller. */
+/** Returns null if there is no recent report from the controller. */
 export function loadOf(balance: BalanceStatus | null, nodeId: number) {
   if (balance === null) return null
   const { bytesIn = 0, bytesOut = 0 } = balance.loads.find(load => load.nodeId === nodeId) ?? {}
   return { bytesInPerSecond: bytesIn, bytesOutPerSecond: bytesOut }
 }
 
-/** Only those of `topics`, which the caller may describe. */
+/** Returns only the moves of `topics`, which are the topics that the caller may describe. */
 export function movesOf(balance: BalanceStatus | null, topics: readonly Pick<Topic, 'id' | 'name'>[]) {
   if (balance === null || balance.moves.length === 0) return []
   const names = new Map(topics.map(({ id, name }) => [id, name]))

@@ -1,6 +1,7 @@
 /**
- * Who sent a request: by its login (`Authorization: Basic …` or `Bearer …`), by its session (`Session …`), or by the certificate of its
- * connection. A login counts for one request; a client that sends it with each costs no hash each time.
+ * Authenticates HTTP requests: by credentials (`Authorization: Basic …` or `Bearer …`), by session (`Session …`), or by
+ * the connection's client certificate. Credentials apply to one request. Verified passwords are cached, so sending one
+ * with every request does not cost a hash each time.
  */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
@@ -18,8 +19,8 @@ import { HttpProblem, type Problem, problem } from './problem.ts'
 const verdicts = new WeakMap<Socket, CertificateVerdict>()
 
 /**
- * Judged once, right after the handshake. A client that renegotiates can show another certificate later, and Node then still says that the
- * socket is authorized.
+ * The certificate is checked once, right after the handshake. A client that renegotiates can present another
+ * certificate later, and Node would still report the socket as authorized.
  */
 export function certificateOn(socket: Socket, tls: TlsSettings | null): CertificateVerdict {
   if (tls === null) return withoutCertificate
@@ -29,7 +30,7 @@ export function certificateOn(socket: Socket, tls: TlsSettings | null): Certific
 }
 
 export interface HttpCaller extends Visitor {
-  /** `none`: the node asks for none. `required`: the client has yet to log in. */
+  /** `none` if the node requires no authentication, and `required` if the client has yet to log in. */
   readonly authentication: 'none' | 'required' | 'session' | 'certificate' | 'header'
   readonly proof: Proof | null
   readonly session: Session | null
@@ -55,17 +56,20 @@ export class Callers {
     this.#tls = tls
   }
 
-  /** Whether there is anybody to log in as. */
+  /** Whether any users exist, or tokens are accepted. */
   get areKnown(): boolean {
     return this.#authenticator.mechanisms !== null
   }
 
-  /** Whether no client is served without credentials or a certificate. */
+  /** Whether every client needs credentials or a certificate. */
   get areAuthenticated(): boolean {
     return this.areKnown || this.#tls?.clientAuth === 'required'
   }
 
-  /** Without users only certificates close the port. With users, a login does in place of a certificate. */
+  /**
+   * Returns the error for a client without an acceptable certificate. This applies only while there are no users. Once
+   * there are, credentials can take the place of a certificate.
+   */
   certificateRefusal({ socket }: IncomingMessage): Problem | null {
     const { refusal } = certificateOn(socket, this.#tls)
     if (refusal === null || this.areKnown) return null
@@ -73,7 +77,7 @@ export class Callers {
     return problem('LOGIN_REQUIRED', `the client is refused: ${refusal}`, hint)
   }
 
-  /** Throws `HttpProblem` for who must log in and has not. */
+  /** Authenticates a request. Throws `HttpProblem` if the client must authenticate and has not. */
   async of(request: IncomingMessage): Promise<HttpCaller> {
     const caller = await this.identify(request)
     if (caller.authentication !== 'required') return caller
@@ -86,7 +90,10 @@ export class Callers {
     )
   }
 
-  /** The same for a client that may have yet to log in. One whose session has ended is such a client. */
+  /**
+   * Like `of`, but returns an unauthenticated client as `required` instead of throwing. That includes a client whose
+   * session has ended.
+   */
   async identify(request: IncomingMessage): Promise<HttpCaller> {
     const secret = sessionSecretOf(request)
     if (secret === undefined || !this.areKnown) return this.visitor(request)
@@ -96,11 +103,14 @@ export class Callers {
       return { ...asUser(visitor, session.login), authentication: 'session', proof: session, session }
     }
     if (session !== null) this.sessions.end(session.id)
-    // It does not become the user of its certificate without noticing.
+    // When a session ends, the client must not silently fall back to its certificate's principal.
     return { ...visitor, authentication: 'required', proof: null, session: null }
   }
 
-  /** For a long response: throws `HttpProblem` if the client would not be accepted any more. */
+  /**
+   * Re-checks a client during a long response. Throws `HttpProblem` if its credentials or its session are no longer
+   * valid.
+   */
   confirm(caller: HttpCaller): void {
     const { proof, session } = caller
     const isValid = this.isValid(caller)
@@ -109,19 +119,19 @@ export class Callers {
     if (!isValid || (session !== null && this.sessions.use(session.id) === null)) throw sessionEnded()
   }
 
-  /** Whether the client's credentials still hold. */
+  /** Whether the client's credentials are still valid. */
   isValid(caller: HttpCaller): boolean {
     return caller.proof === null ? !isStranger(caller, this.#authenticator) : this.#holds(caller.proof)
   }
 
-  /** How a client can log in from where this one is. */
+  /** The authentication methods that are available on this client's connection. */
   methodsFor({ place }: Visitor): ('password' | 'token')[] {
     const takesTokens = this.#authenticator.mechanisms?.includes('OAUTHBEARER') === true
     const takesPasswords = place.isPrivate && this.#users().size > 0
     return [...(takesPasswords ? (['password'] as const) : []), ...(takesTokens ? (['token'] as const) : [])]
   }
 
-  /** Whether the token is still valid, or the user still has the password. */
+  /** Whether the token is still valid, or the user still has the same password. */
   #holds({ login, credentials }: Proof): boolean {
     if (!this.#authenticator.isStillValid(login)) return false
     if (credentials === null) return true
@@ -132,7 +142,10 @@ export class Callers {
     })
   }
 
-  /** For a WebSocket, which may log in later and cannot use a session. A login that is wrong is a problem here, too. */
+  /**
+   * Authenticates a WebSocket, which may authenticate later and cannot use a session. Wrong credentials still throw
+   * `HttpProblem`.
+   */
   async visitor(request: IncomingMessage): Promise<HttpCaller> {
     const visitor = this.#beforeLogin(request)
     const { authorization } = request.headers
@@ -154,7 +167,7 @@ export class Callers {
     }
   }
 
-  /** Whether anybody may be told in words what is wrong with the node. */
+  /** Whether this client may see the text of the node's health problems without presenting credentials. */
   isOpenTo(request: IncomingMessage): boolean {
     return this.certificateRefusal(request) === null && !isStranger(this.#beforeLogin(request), this.#authenticator)
   }
@@ -170,7 +183,8 @@ export class Callers {
     }
     const [, user, password] = /^([^:]+):(.+)$/s.exec(Buffer.from(value, 'base64').toString('utf8')) ?? []
     if (scheme.toLowerCase() === 'basic' && user !== undefined && password !== undefined) {
-      // Taken first, so that a password which is changed during the check begins no session that outlives it.
+      // Read the credentials before the check, so that a password changed during the check cannot start a session that
+      // outlives it.
       const credentials = this.#users().get(user)?.credentials ?? {}
       return { login: await this.#authenticator.byPassword(user, password, place), credentials }
     }

@@ -1,4 +1,7 @@
-/** Tells the health checks what is wrong with the cluster, without going through all partitions for each of them. */
+/**
+ * Supplies the health checks with the cluster's problems from a cached view, so that no check has to scan all
+ * partitions.
+ */
 
 import { servicesFailing } from '../../engine/api/cluster-findings.ts'
 import type { Engine } from '../../engine/engine.ts'
@@ -7,7 +10,10 @@ import { corruptionProblems } from '../../engine/health/corruption-report.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Health } from './health.ts'
 
-/** How long a view holds while the metadata and the controller stay the same: connections change without them. */
+/**
+ * How long a view is cached while the metadata and the controller stay the same. It must expire, because connections
+ * change independently of both.
+ */
 const viewMsMax = 1_000
 
 export function watchCluster(health: Health, engine: Engine, clock: Clock): void {
@@ -21,7 +27,7 @@ export function watchCluster(health: Health, engine: Engine, clock: Clock): void
     }
     return known.view
   }
-  // A standalone node has all the replicas that there can be.
+  // A standalone node already has every replica that can exist.
   const isStandalone = () => engine.node.others.length === 0
   health.watchCluster(() =>
     isStandalone()

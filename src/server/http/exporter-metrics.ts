@@ -1,6 +1,6 @@
 /**
- * The metrics that kafka_exporter tells of a Kafka cluster, under its names and labels, so that dashboards and alerts made for
- * it work as they are.
+ * The metrics that kafka_exporter reports for a Kafka cluster, with its names and labels. Dashboards and alerts built
+ * for it work unchanged.
  */
 
 import type { GroupOffset } from '../../broker/gateway/group-view.ts'

@@ -1,18 +1,18 @@
-/** Answers that are packed for those who can read that (RFC 9110, 12.5.3). */
+/** Compresses responses with gzip for clients that accept it (RFC 9110, 12.5.3). */
 import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { constants, createGzip, gzip } from 'node:zlib'
 
 const inWorker = promisify(gzip)
-/** Names and figures repeat so much that the quickest level leaves a tenth. */
+/** Names and numbers repeat so much that even the fastest level compresses to a tenth. */
 const options = { level: constants.Z_BEST_SPEED }
 
-/** Off the event loop. */
+/** Compresses off the event loop. */
 export function packed(text: string): Promise<Buffer> {
   return inWorker(text, options)
 }
 
-/** The same of a text that is written meanwhile. */
+/** Compresses a text while it is being generated. */
 export async function packedStream(pieces: AsyncIterable<string>): Promise<Buffer> {
   const parts: Buffer[] = []
   await pipeline(pieces, createGzip(options), async (source: AsyncIterable<Buffer>) => {
@@ -21,7 +21,9 @@ export async function packedStream(pieces: AsyncIterable<string>): Promise<Buffe
   return Buffer.concat(parts)
 }
 
-/** Of `gzip;q=0.5, br` and the like: what is named counts before `*`. */
+/**
+ * Whether an `Accept-Encoding` header such as `gzip;q=0.5, br` allows gzip. A named coding takes precedence over `*`.
+ */
 export function takesGzip(accepted: string | string[] | undefined): boolean {
   const weights = new Map<string, number>()
   for (const one of String(accepted ?? '')

@@ -1,9 +1,9 @@
-/** Whether this node lives, and whether it may be sent clients: what `/livez`, `/readyz` and `/readyz/replicas` say. */
+/** The node's liveness and readiness, as `/livez`, `/readyz` and `/readyz/replicas` report them. */
 import type { ClusterProblem } from '../../engine/api/cluster-findings.ts'
 
-/** Why the node is not ready, or what is wrong though it is. */
+/** A reason why the node is not ready, or a warning about a node that is ready. */
 export interface Reason {
-  /** For programs; never changes its meaning. */
+  /** A stable code for programs. Its meaning never changes. */
   readonly code:
     | 'RECOVERING'
     | 'WAITING'
@@ -18,9 +18,9 @@ export interface Reason {
 }
 
 interface StoreHealth {
-  /** Why the node has stopped using the object store; it is not ready then. */
+  /** Why the node has stopped using the object store. The node is then not ready. */
   readonly problem: string | null
-  /** Why its requests fail; it stays ready. */
+  /** Why requests to the object store fail. The node stays ready. */
   readonly warning: string | null
 }
 
@@ -28,8 +28,9 @@ const recovering: Reason = { code: 'RECOVERING', message: 'the node is recoverin
 const stopping: Reason = { code: 'STOPPING', message: 'the node is shutting down, and finishes in-flight requests' }
 
 /**
- * Begins not ready; ready when everything is recovered and every door is open, until the first moment of the end. On a full disk it stays
- * ready: reads go on, and whoever took its clients away would end those, too. It is a warning then.
+ * The node starts as not ready. It is ready from the moment that recovery is done and all listeners are open, until
+ * shutdown begins. A full disk is only a warning: reads continue, and a load balancer that removed the node would stop
+ * those too.
  */
 export class Health {
   #reasons: readonly Reason[] = [recovering]
@@ -40,7 +41,7 @@ export class Health {
   #queues: () => readonly Reason[] = () => []
   #store: () => StoreHealth | null = () => null
 
-  /** Why the node is not ready; nothing when it is. */
+  /** Why the node is not ready. Empty if it is ready. */
   get reasons(): readonly Reason[] {
     return this.isReady ? [] : [...this.#reasons, ...this.#warnings]
   }
@@ -49,28 +50,28 @@ export class Health {
     return this.#warnings
   }
 
-  /** `why` is null when there is room again. */
+  /** `why` is null when the disk has free space again. */
   diskFull(why: string | null): void {
     const message = `the disk is full (${why}): writes wait for free space`
     this.#warnings = why === null ? [] : [{ code: 'DISK_FULL', message }]
   }
 
-  /** For as long as the node runs. It stays ready. */
+  /** Adds a warning that lasts as long as the node runs. The node stays ready. */
   warnOfSetting(warning: Reason): void {
     this.#ofSettings.push(warning)
   }
 
-  /** Whom to ask what is wrong with the cluster; asked with each answer. */
+  /** Sets the source of cluster problems. It is called for each health check. */
   watchCluster(problems: () => readonly ClusterProblem[]): void {
     this.#cluster = problems
   }
 
-  /** Whom to ask what this node still lacks. */
+  /** Sets the source of the reasons why this node has not caught up yet. */
   watchReplicas(reasons: () => readonly ClusterProblem[]): void {
     this.#replicas = reasons
   }
 
-  /** Whom to ask what is wrong with the queues that this node leads. It stays ready. */
+  /** Sets the source of warnings about the queues that this node leads. They do not affect readiness. */
   watchQueues(warnings: () => readonly Reason[]): void {
     this.#queues = warnings
   }
@@ -81,8 +82,8 @@ export class Health {
   }
 
   /**
-   * What `/readyz` says. A node without a quorum can do little for clients, and is not ready; all of its doors stay open. What else is wrong
-   * with the cluster is not of this node, and a warning.
+   * The response of `/readyz`. A node without a quorum can do little for clients, so it is not ready, although its
+   * listeners stay open. Other cluster problems are not specific to this node, and are only warnings.
    */
   verdict(): {
     readonly status: 'ready' | 'not ready'
@@ -90,7 +91,8 @@ export class Health {
     readonly warnings?: readonly Reason[]
   } {
     if (!this.isReady) return { status: 'not ready', reasons: this.reasons }
-    // Asked for by itself: a standalone node has no view of a cluster, and that of a member may be a second old.
+    // The store's state is read directly. A standalone node has no cluster view, and a cluster node's view may be a
+    // second old.
     const problems = this.#cluster().filter(({ code }) => code !== 'STORE_STOPPED')
     const { problem: stopped = null, warning = null } = this.#store() ?? {}
     const ofStore: Reason[] = stopped === null ? [] : [{ code: 'STORE_STOPPED', message: stopped }]
@@ -106,19 +108,21 @@ export class Health {
     return reasons.length > 0 ? { status: 'not ready', reasons, ...told } : { status: 'ready', ...told }
   }
 
-  /** What `/readyz/replicas` says, for a rolling restart: ready, and this node has all its replicas and a vote. */
+  /**
+   * The response of `/readyz/replicas`, for rolling restarts: the node is ready, has all its replicas and has a vote.
+   */
   replicasVerdict(): ReturnType<Health['verdict']> {
     const verdict = this.verdict()
     const reasons = verdict.status === 'ready' ? this.#replicas() : []
     return reasons.length === 0 ? verdict : { status: 'not ready', reasons }
   }
 
-  /** Recovered, and every door is open. */
+  /** True once recovery is done and all listeners are open. */
   get isReady(): boolean {
     return this.#reasons.length === 0
   }
 
-  /** What has to happen among the nodes of the cluster first; null: nothing any more. */
+  /** Reports what startup is waiting for in the cluster. Null means that the wait is over. */
   waiting(until: string | null): void {
     if (this.#reasons[0] === stopping || this.isReady) return
     this.#reasons = [until === null ? recovering : { code: 'WAITING', message: until }]

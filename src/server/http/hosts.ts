@@ -1,7 +1,7 @@
 /**
- * Who may be meant by a request's Host header. A page in somebody's browser can be made to ask this machine under a name
- * that its author owns (DNS rebinding), and would then read the answers as its own: so that only names of ours are answered
- * to. An address cannot be rebound, and is always one.
+ * Validates the Host header against DNS rebinding. A web page can make a browser send requests to this machine under a
+ * name that the page's author owns, and then read the responses as same-origin. So only known host names are served. An
+ * IP address cannot be rebound, and is always allowed.
  */
 import { isIP } from 'node:net'
 import { isLoopback } from '../../platform/sockets/address.ts'
@@ -13,7 +13,10 @@ export class AllowedHosts {
     this.#names = new Set([...names].map(normal))
   }
 
-  /** `header` with or without a port; IPv6 in brackets. What has no Host header comes from no browser. */
+  /**
+   * `header` may include a port, and has IPv6 in brackets. A request without a Host header is allowed, since it is not
+   * from a browser.
+   */
   allows(header: string | undefined): boolean {
     if (header === undefined) return true
     const host = hostOf(header)
@@ -21,8 +24,9 @@ export class AllowedHosts {
   }
 
   /**
-   * The rule for web pages, which name themselves in the Origin header; programs send none. A page must come from loopback, from the
-   * `host` that its request asks for, or from a name or address that the operator has given. Any site can be served from an address.
+   * Validates the Origin header, which web pages send and programs do not. The page must come from loopback, from the
+   * `host` that it requests, or from a name or address that the operator has configured. Other IP addresses are not
+   * trusted, because any site can be served from one.
    */
   allowsPage(origin: string | undefined, host: string | undefined): boolean {
     if (origin === undefined) return true
@@ -40,16 +44,16 @@ export class AllowedHosts {
 export const isLocalName = (name: string): boolean =>
   isLoopback(name) || name === '[::1]' || name.endsWith('.localhost')
 
-/** Empty for the origin `null` of a sandboxed page or a file. */
+/** The host and port of an Origin header. Empty for the origin `null` of a sandboxed page or a file. */
 export const authorityOf = (origin: string): string => /^https?:\/\/([^/?#@]+)$/.exec(origin.toLowerCase())?.[1] ?? ''
 
-/** Without its port; null for what is none. */
+/** Returns the host without its port, or null if the header is malformed. */
 export function hostOf(header: string): string | null {
   const host = /^(\[[0-9a-f:.]+\]|[^:@/\\?#\s]+)(?::\d{0,5})?$/i.exec(header.trim())?.[1]
   return host === undefined ? null : normal(host)
 }
 
-/** A name may end with the root's dot. */
+/** Lowercases a name and removes the trailing dot of a fully qualified one. */
 function normal(name: string): string {
   return name.toLowerCase().replace(/\.$/, '')
 }

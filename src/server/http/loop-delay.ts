@@ -1,10 +1,12 @@
-/** How late the event loop is: a timer is due every fifty milliseconds, less often on an idle loop, and what it comes late by is noted. */
+/**
+ * Measures event loop delay. A timer is due every 50 ms, or less often on an idle loop, and its lateness is recorded.
+ */
 import { Histogram } from '../../base/histogram.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { loopActiveMs } from '../../platform/real-time.ts'
 
 const everyMs = 50
-/** While the loop works for less than this share of the time, the timer itself would be much of the node's work. */
+/** Below this utilization the loop counts as idle. The timer itself would then be much of the node's work. */
 const idleShare = 0.05
 const idleEveryMs = 500
 const boundsMs = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500]

@@ -1,8 +1,10 @@
-/** A metric as a row of a table: what it is called, what it means, and how it is found in a snapshot of the node. */
+/** The definition of a metric: its name, its help text, and how to read it from a snapshot of the node. */
 import type { Histogram } from '../../base/histogram.ts'
 import type { Snapshot } from './snapshot-types.ts'
 
-/** As text where several metrics have the same, each for thousands of series. */
+/**
+ * A string is preformatted label text. It is used when several metrics share the same labels for thousands of series.
+ */
 export type Labels = string | Readonly<Record<string, string | number>>
 
 export interface Sample {
@@ -12,13 +14,13 @@ export interface Sample {
 
 export interface HistogramSample {
   readonly labels?: Exclude<Labels, string>
-  /** In milliseconds; told in seconds. */
+  /** Recorded in milliseconds, and reported in seconds. */
   readonly ms: Histogram
 }
 
 interface MetricFacts {
   readonly name: string
-  /** With its unit where the name does not say it. */
+  /** Includes the unit if the name does not. */
   readonly help: string
   readonly labels?: readonly string[]
 }
@@ -27,7 +29,7 @@ export type Metric =
   | (MetricFacts & { readonly type: 'gauge' | 'counter'; tell(snapshot: Snapshot): Iterable<Sample> | number })
   | (MetricFacts & { readonly type: 'histogram'; tell(snapshot: Snapshot): Iterable<HistogramSample> | Histogram })
 
-/** The text that Prometheus reads of a metric, a line at a time: there may be a hundred thousand. */
+/** Yields a metric in Prometheus's text format. It goes line by line, because there may be a hundred thousand lines. */
 export function* linesOf(metric: Metric, snapshot: Snapshot): Generator<string> {
   const { name, help, type } = metric
   yield `# HELP ${name} ${help.replaceAll('\\', '\\\\')}\n`
@@ -58,7 +60,10 @@ function lineOf(name: string, labels: Labels, value: number): string {
   return `${name}${typeof labels === 'string' ? labels : labelText(labels)} ${value}\n`
 }
 
-/** `{topic="tides",partition="0"}`. Joined, as thousands are kept for a while: a string that grew by pieces keeps all of them. */
+/**
+ * Formats labels as `{topic="tides",partition="0"}`. It uses `join` because thousands of these strings are kept for a
+ * while, and a concatenated string retains all its pieces.
+ */
 export function labelText(labels: Exclude<Labels, string>): string {
   const parts: string[] = []
   for (const label in labels) parts.push(parts.length === 0 ? '{' : '",', label, '="', escaped(String(labels[label])))

@@ -1,6 +1,6 @@
 /**
- * `/metrics`: the text that Prometheus reads, made with turns for others in between. Who asks within two seconds of another
- * gets the same text, so that no number of scrapers costs more than one; then it is forgotten, as it may be long.
+ * Generates the Prometheus text for `/metrics`, yielding to the event loop as it goes. The text is cached for two
+ * seconds, so any number of scrapers costs as much as one. It is then dropped, because it may be large.
  */
 import { exporterMetrics } from './exporter-metrics.ts'
 import { packedStream } from './gzip.ts'
@@ -11,7 +11,7 @@ import type { Snapshot } from './snapshot-types.ts'
 import { breathe, type Subject } from './subject.ts'
 
 const keptMsMax = 2_000
-/** Written without a breath. */
+/** The number of lines written before yielding to the event loop. */
 const linesMax = 2_000
 
 export const allMetrics: readonly Metric[] = [...nodeMetrics, ...exporterMetrics]
@@ -37,7 +37,7 @@ export class MetricsPage {
     return page
   }
 
-  /** Packed as it is written, so that the long text is never held. */
+  /** The gzip form is compressed as it is generated, so the whole uncompressed text is never in memory. */
   async #make(form: Form): Promise<Buffer> {
     const pieces = piecesOf(await takeSnapshot(this.#subject))
     if (form === 'gzip') return packedStream(pieces)

@@ -1,4 +1,4 @@
-/** Metrics of this node under names of our own: requests, storage, groups, the process. */
+/** This node's metrics under tidelog's own names: requests, storage, groups and the process. */
 import type { Topic } from '../../engine/api/storage.ts'
 import { labelText, type Metric, type Sample } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
@@ -49,7 +49,7 @@ export const nodeMetrics: readonly Metric[] = [
     tell: ({ subject }) => subject.requestBytes(),
   },
 
-  // What goes in and out.
+  // Produce and fetch traffic.
   {
     name: 'tidelog_produced_records_total',
     type: 'counter',

@@ -1,9 +1,10 @@
 /**
- * How many requests are let through: so many each second, after a burst. Those that wait take turns by where they come from, so that a client that
- * asks in an endless loop holds up nobody else. What takes more than others is charged for it, and those behind wait for that as well: all
- * together take a small and known share of the event loop, and producers keep theirs.
+ * A token bucket rate limiter for HTTP requests. Waiting requests are served round-robin by source address, so a client
+ * that polls in a tight loop does not starve the others. An expensive request is charged extra, which delays the
+ * requests behind it. HTTP therefore takes a small, known share of the event loop, and producers keep theirs.
  *
- * Bound: a request waits `waitMsMax`, then it is refused; the queue is bounded by those whose requests wait in it.
+ * Bounds: a request is refused after waiting `waitMsMax`. The queue's length is bounded by the limits on the
+ * connections whose requests wait in it.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
@@ -24,10 +25,10 @@ const tickMs = 20
 export class Pace {
   readonly #bounds: PaceBounds
   readonly #clock: Clock
-  /** Below zero: those behind wait for what was charged. */
+  /** Negative after an extra charge, which later requests must then wait out. */
   #tokens: number
   #refilledAtMs: number
-  /** By where they come from; the next turn is that of the first. */
+  /** Waiting requests by source address. The map's first address is served next. */
   readonly #queues = new Map<string, Waiting[]>()
   #timer: Timer | null = null
 
@@ -38,7 +39,7 @@ export class Pace {
     this.#refilledAtMs = clock.monotonicMs()
   }
 
-  /** Calls one of the two: `go` at once or when it is its turn, `refuse` when that would be too late. */
+  /** Calls `go` when the request may proceed, possibly at once, or `refuse` if it has waited too long. */
   enter(go: () => void, refuse: () => void, from = ''): void {
     const nowMs = this.#refill()
     if (this.#queues.size === 0 && this.#tokens >= 1) {
@@ -53,12 +54,12 @@ export class Pace {
     this.#timer ??= this.#tickLater()
   }
 
-  /** Something took as much as so many ordinary requests. */
+  /** Charges for expensive work, counted in ordinary requests. */
   charge(cost: number): void {
     this.#tokens -= cost
   }
 
-  /** Whoever waits is not answered any more. */
+  /** Drops the waiting requests without a response. */
   close(): void {
     this.#timer?.cancel()
     this.#timer = null

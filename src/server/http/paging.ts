@@ -1,4 +1,6 @@
-/** Pages of lists: how many, and behind what. Everything else in a query is refused, so that a typing error is not obeyed. */
+/**
+ * Pagination with `limit` and `after`. Any other query parameter is rejected, so that a typo is not silently ignored.
+ */
 import { integer, string } from '../../base/json-schema.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { HttpProblem } from './problem.ts'
@@ -21,7 +23,7 @@ export interface PageAsk {
 
 export interface Page<T> {
   readonly items: readonly T[]
-  /** What to give as `after` for the next page; null on the last. */
+  /** The value of `after` for the next page. Null on the last page. */
   readonly next: string | null
 }
 
@@ -49,7 +51,7 @@ export function pageAsked(query: Query): PageAsk {
   return { limit: count, after }
 }
 
-/** `items` in order of their names. */
+/** `items` must be sorted by name. */
 export function pageByName<T>(items: readonly T[], nameOf: (item: T) => string, { limit, after }: PageAsk): Page<T> {
   const found = after === null ? 0 : items.findIndex(item => nameOf(item) > after)
   const from = found < 0 ? items.length : found
@@ -58,7 +60,7 @@ export function pageByName<T>(items: readonly T[], nameOf: (item: T) => string, 
   return { items: page, next: last !== undefined && from + limit < items.length ? nameOf(last) : null }
 }
 
-/** `items` in order of their numbers, which are their places. */
+/** Pages by position: `after` is an index into `items`. */
 export function pageByNumber<T>(items: readonly T[], { limit, after }: PageAsk): Page<T> {
   const number = after === null ? -1 : /^\d{1,9}$/.test(after) ? Number(after) : null
   if (number === null) throw new HttpProblem('BAD_REQUEST', 'after is not a number', 'pass the value of `next`')

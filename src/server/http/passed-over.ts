@@ -1,10 +1,16 @@
-/** Requests that offer to go on in another protocol, as `curl --http2` does, and are answered as if they had not. */
+/**
+ * Ignores a request's offer to upgrade to another protocol, such as `curl --http2` makes. The request is served as
+ * plain HTTP/1.1.
+ */
 import type { IncomingMessage, Server } from 'node:http'
 import type { Duplex } from 'node:stream'
 
 const ofOffer: ReadonlySet<string> = new Set(['upgrade', 'http2-settings'])
 
-/** The connection goes back to the server, with the request but for the offer. Until 24.9 Node has no other way to pass it over. */
+/**
+ * Hands the connection back to the server, and replays the request without its upgrade headers. Before version 24.9,
+ * Node has no other way to decline an upgrade.
+ */
 export function passOver(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): void {
   const { method, url, httpVersion, rawHeaders } = request
   const lines = [`${method} ${url} HTTP/${httpVersion}`]

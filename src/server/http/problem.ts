@@ -1,4 +1,4 @@
-/** What goes wrong with a request over HTTP, as its client is told: a code for programs, a sentence, and what to do. */
+/** HTTP errors as the client receives them: a code for programs, a message, and a hint on what to do. */
 
 export const problemStatus = {
   BAD_REQUEST: 400,
@@ -41,7 +41,7 @@ export interface Problem {
   readonly hint: string
 }
 
-/** Thrown by a route; becomes the answer. */
+/** A route throws this to send an error response. */
 export class HttpProblem extends Error {
   override readonly name = 'HttpProblem'
   readonly problem: Problem

@@ -1,4 +1,4 @@
-/** Reads the parameters of a query. An unknown one is refused: a misspelt filter must not select everything. */
+/** Parses query parameters. An unknown one is rejected, because a misspelt filter must not select everything. */
 import { nearestName } from '../../config/nearest-name.ts'
 import type { Query } from './paging.ts'
 import { HttpProblem } from './problem.ts'

@@ -1,6 +1,7 @@
 /**
- * The queues in one scrape. A group's coordinator reports their counts, because only it knows the queues that no worker uses; it asks
- * the partition leaders. Each leader reports its own deliveries and acknowledgements.
+ * Gathers the queue metrics for one scrape. A group's coordinator reports the record counts, because only it knows the
+ * queues that no worker uses. It gets the counts from the partition leaders. Each leader reports its own deliveries and
+ * acknowledgements.
  */
 import type { Broker } from '../../broker/broker.ts'
 import { peerConnection } from '../../broker/request/context.ts'
@@ -9,14 +10,17 @@ import { labelText } from './metric.ts'
 import type { QueueSnapshot } from './snapshot-types.ts'
 import { breathe, type Subject } from './subject.ts'
 
-/** The lines of a partition's counts, of a group at its coordinator, and of its activity at a leader. */
+/**
+ * The number of metric lines for one partition's counts, for one group at its coordinator, and for one group's activity
+ * at a leader.
+ */
 export const queueLines = { partition: 8, group: 1, activity: 6 }
 
-/** A leader that does not respond must not cost the whole scrape. */
+/** The timeout for counting, so that an unresponsive leader does not fail the whole scrape. */
 export const countMsMax = 3_000
 const groupsAtOnce = 64
 
-/** `groupIds`: the share groups that this node coordinates, in order. */
+/** `groupIds` are the share groups that this node coordinates, sorted by name. */
 export async function gatherQueues(
   subject: Subject,
   groupIds: readonly string[],
@@ -49,7 +53,7 @@ export async function gatherQueues(
   return { partitions, unknown, activity, leftOut: leftOut.size, lines }
 }
 
-/** Lowers `unknown` by the partitions that are counted in time. */
+/** Fetches the counts of the groups in `unknown`, and subtracts from it the partitions that respond in time. */
 async function count({ clock }: Subject, broker: Broker, unknown: Map<string, number>) {
   const { queues } = broker.ownDoor(peerConnection.principal)
   const partitions: QueueSnapshot['partitions'][number][] = []

@@ -1,4 +1,4 @@
-/** Metrics of the traffic that a node passes on to other nodes. */
+/** Metrics of the traffic that a node forwards to other nodes. */
 import type { Metric } from './metric.ts'
 
 export const relayMetrics: readonly Metric[] = [

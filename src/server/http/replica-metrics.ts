@@ -1,4 +1,7 @@
-/** Metrics of replication. Each node gives those of the whole cluster as it sees it, whatever series have no room: take the maximum, not the sum. */
+/**
+ * Replication metrics. Each node reports its view of the whole cluster, regardless of the series limit. Aggregate
+ * across nodes with the maximum, not the sum.
+ */
 import type { Metric } from './metric.ts'
 
 export const replicaMetrics: readonly Metric[] = [

@@ -8,7 +8,7 @@ import type { Query } from './paging.ts'
 import type { Seen } from './subject.ts'
 import type { Permissions } from './write-guard.ts'
 
-/** By method and path, as in `GET /api/v1/topics/:name`. */
+/** Keyed by method and path, as in `GET /api/v1/topics/:name`. */
 export type Routes = {
   readonly [key: `GET ${string}`]: Operation & (ReadRoute | FixedRoute | HealthCheck)
   readonly [key: `${'POST' | 'PUT' | 'PATCH' | 'DELETE'} ${string}`]: Operation & WriteRoute
@@ -22,21 +22,24 @@ export interface Operation<T = unknown> {
   /** The name that generated clients give it, as in `listTopics`. */
   readonly id: string
   readonly summary: string
-  /** The ACLs that it needs, and whatever else the schemas do not say. */
+  /** The ACLs that the operation needs, and anything else that the schemas do not express. */
   readonly description?: string
-  /** Parameters of the query; none is required unless `requiredQuery` names it. */
+  /** Query parameters. Each is optional unless `requiredQuery` names it. */
   readonly query?: Readonly<Record<string, Schema>>
   readonly requiredQuery?: readonly string[]
   readonly body?: Schema
-  /** Of a success; 200 when left out. */
+  /** The HTTP status of a successful response. Defaults to 200. */
   readonly status?: number
-  /** The JSON of a success. */
+  /** The JSON schema of a successful response. */
   readonly response?: Schema<T>
-  /** Successes that are not one JSON value, by media type. For `application/x-ndjson` the schema is that of a line. */
+  /**
+   * Successful responses that are not a single JSON value, by media type. For `application/x-ndjson` the schema
+   * describes one line.
+   */
   readonly content?: Readonly<Record<string, Schema>>
-  /** The JSON of a health check that fails, by status. */
+  /** The JSON schemas of a failing health check, by HTTP status. */
   readonly otherResponses?: Readonly<Record<number, Schema>>
-  /** Fields that a refusal may have besides `code`, `message` and `hint`. */
+  /** Fields that an error response may have besides `code`, `message` and `hint`. */
   readonly refusalFields?: Readonly<Record<string, Schema>>
 }
 
@@ -51,13 +54,16 @@ export interface HealthCheck {
   readonly isHealthCheck: true
 }
 
-/** A route that changes nothing: a GET of an authenticated client, answered with JSON or with a stream. */
+/** A read-only route: a GET from an authenticated client, whose response is JSON or a stream. */
 export interface ReadRoute<T = unknown> {
-  /** What the client needs on the cluster. Routes about topics and groups are open, and check each of those themselves. */
+  /**
+   * The permission that the client needs on the cluster. Routes for topics and groups need none, and check the ACLs of
+   * each topic and group themselves.
+   */
   readonly rule: AccessRule | OpenRule
-  /** The response has keys, values or headers of records, which not every client of a node without users may read. */
+  /** The response contains record keys, values or headers. On a node without users, not every client may read those. */
   readonly showsRecords?: true
-  /** Also served to a client that has yet to log in. It must not use `seen`. */
+  /** The route is also served to unauthenticated clients. It must not use `seen`. */
   readonly isPublic?: true
   /** Resolves with the JSON body, or with a `Streamed`. May throw `HttpProblem`. */
   run(seen: Seen, call: ReadCall): Promise<T | Streamed | Encoded>
@@ -67,7 +73,7 @@ export interface ReadCall {
   /** The decoded `:parts` of the path. */
   readonly params: PathParams
   readonly query: Query
-  /** Aborts when the client has gone or the node stops. */
+  /** Aborts when the client disconnects or the node stops. */
   readonly signal: () => AbortSignal
   readonly client: () => Client
   /** The page of metrics that all clients of this port share. */
@@ -76,16 +82,19 @@ export interface ReadCall {
 
 export interface Client extends Permissions {
   readonly caller: HttpCaller
-  /** How it can log in. */
+  /** The authentication methods available to the client. */
   readonly methods: readonly ('password' | 'token')[]
 }
 
 export type PathParams = { readonly name: string } & Readonly<Record<string, string | undefined>>
 
 /**
- * A response that is sent while it is produced. The next chunk is requested when the client has taken the last one and is within its
- * quota. The status is 200 from the start, so a route checks what it can before it returns this. If `chunks` throws, the connection is
- * closed, and the client sees that the response is incomplete. A connection that is silent for 30 seconds is closed too.
+ * A response that is sent while it is generated. The next chunk is requested once the client has read the previous one
+ * and is within its quota.
+ *
+ * The status 200 is sent at the start, so a route should validate what it can before it returns this. If `chunks`
+ * throws, the connection is closed, and the client sees that the response is incomplete. A connection that is idle for
+ * 30 seconds is closed too.
  */
 export class Streamed {
   readonly contentType: string
@@ -113,13 +122,19 @@ export class Encoded {
   }
 }
 
-/** A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body, which has passed the guard and is authenticated. */
+/**
+ * A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body. The request has passed `WriteGuard`
+ * and is authenticated.
+ */
 export interface WriteRoute {
-  /** What the log calls it, as in `delete topic`. Null for a route that is not logged: a preview, or the daily work on a queue. */
+  /**
+   * The action's name in the log, such as `delete topic`. Null for a route that is not logged: a preview, or routine
+   * work on a queue.
+   */
   readonly action: string | null
-  /** Programs use it all day, so it is logged only for web pages. */
+  /** Programs call this route constantly, so it is logged only for requests from web pages. */
   readonly isRoutine?: true
-  /** It changes nothing in the cluster, so a read-only node serves it too. */
+  /** The route manages a session and changes nothing in the cluster, so a read-only node serves it too. */
   readonly isAboutSession?: true
   /** The quotas that the client waits for before the route runs. */
   readonly quotas: readonly SharedQuota[]
@@ -141,14 +156,14 @@ export interface WriteCall {
   readonly bodyBytes: number
   /** How many bytes of records the response may have. */
   readonly responseBytesMax: number
-  /** For a route that waits. Aborts when the client has gone or the node stops. */
+  /** For a route that waits. Aborts when the client disconnects or the node stops. */
   readonly signal: () => AbortSignal
 }
 
 export interface Reply {
   readonly status: number
   readonly body: object
-  /** What the log says besides the action, the user and the path: names and counts, never values or passwords. */
+  /** Extra log fields besides the action, the user and the path: names and counts, never record values or passwords. */
   readonly logged?: Readonly<Record<string, string | number | boolean | null | readonly (string | number)[]>>
   /** Called if the response could not be sent. */
   readonly onUnsent?: () => void

@@ -1,11 +1,12 @@
 /**
- * The HTTP door: its sockets, who may come in, health, and the way to everything else.
+ * The HTTP listener. It manages sockets, decides which clients may connect, serves the health checks and dispatches all
+ * other requests.
  *
- *     open (health answers: not ready) → serve (routes, WebSockets) → stop (health: not ready, routes refuse) → close
+ *     open (health: not ready) → serve (routes, WebSockets) → stop (health: not ready, routes refuse) → close
  *
- * It opens before the node is recovered and closes last, so that whoever asks meanwhile hears why the node is not ready.
- * Nothing here waits for a client: connections, header and answer times, and requests in flight on one connection are
- * bounded, and what the routes tell is gathered apart from the requests that are served to Kafka clients.
+ * It opens before crash recovery and closes last, so that health checks can report why the node is not ready. A slow
+ * client never blocks it: the number of connections, the time for headers and responses, and the requests in flight per
+ * connection are all bounded. The routes gather their data independently of the requests of Kafka clients.
  */
 import type { IncomingMessage, RequestListener, Server, ServerOptions, ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
@@ -37,50 +38,55 @@ import { type GuardedRequest, type Permissions, WriteGuard, type WriteKind } fro
 
 export interface HttpOptions {
   readonly host: string
-  /** 0 for a free one. */
+  /** 0 selects any free port. */
   readonly port: number
   readonly hosts: AllowedHosts
   readonly health: Health
-  /** Null: in clear text. */
+  /** Null for plaintext. */
   readonly tls?: TlsCredentials | null
   readonly clock: Clock
   readonly log: RateLimitedLog
   readonly loginLog: LoginLog
-  /** `--http-writes`; `local` when left out. */
+  /** `--http-writes`. Defaults to `local`. */
   readonly writePolicy?: HttpWrites | undefined
-  /** `--console`; `on` when left out. */
+  /** `--console`. Defaults to `on`. */
   readonly consoleMode?: ConsoleMode | undefined
-  /** The paths that `Writes` will serve. They are known before, so that a starting node asks their clients to retry. */
+  /**
+   * The paths that `Writes` will serve. They are known from the start, so that a starting node can tell their clients
+   * to retry.
+   */
   readonly writePaths?: WritePaths
   readonly pages?: Pages
-  /** The port of `--metrics-port`: it has no paths but `/metrics` and the health checks. */
+  /** True for the listener of `--metrics-port`, which serves only `/metrics` and the health checks. */
   readonly isForMetrics?: boolean
 }
 
 export interface WritePaths {
-  /** Null for a request that `App` answers. */
+  /** Returns null for a request that `App` serves. */
   at(method: string, path: string): WritePath | null | Promise<WritePath | null>
 }
 
 export interface WritePath {
-  /** The methods that the path has. */
+  /** The methods that the path supports, as in the Allow header. */
   readonly allow: string
-  /** Null if the request's method is not one of them. */
+  /** Null if the path does not support the request's method. */
   readonly found: (FoundRoute & { readonly kind: WriteKind }) | null
 }
 
-/** The console's files. They hold no data, so they need no login, and a node that is not ready serves them too. */
+/**
+ * The console's files. They hold no data, so they need no authentication, and a node that is not ready serves them too.
+ */
 export interface Pages {
   wants(request: IncomingMessage, path: string): boolean
   serve(request: IncomingMessage, response: ServerResponse, path: string): void
-  /** In words for a person, not as JSON. */
+  /** Sends an error as plain text for a browser, instead of JSON. */
   explain(response: ServerResponse, refusal: Problem): void
 }
 
-/** The routes that change something. They get only requests that `WriteGuard` has let pass, and have limits of their own. */
+/** The routes that change something. They receive only requests that passed `WriteGuard`, and have their own limits. */
 export interface Writes {
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void
-  /** Ends the requests that wait. */
+  /** Ends the waiting requests. */
   stop(): void
   /** Ends the waiting requests of users that have been deleted. */
   endLogins(): void
@@ -88,28 +94,36 @@ export interface Writes {
 
 const bounds = {
   connectionsMax: 256,
-  /** Beside those: they stay for long, and must not take the places of whoever asks whether the broker is well. */
+  /** A separate limit: WebSockets are long-lived, and must not use up the connections that health checks need. */
   webSocketsMax: 256,
-  /** The same for a connection that is half-open, slow or asks for nothing. */
+  /** Timeouts for connections that are half-open, slow or idle. */
   headersMsMax: 10_000,
   requestMsMax: 15_000,
   stallMsMax: 30_000,
   keepAliveMs: 65_000,
-  /** How often the times above are looked at. */
+  /** How often the timeouts above are checked. */
   checkMs: 2_000,
   headerBytesMax: 16 * 1024,
-  /** On paths that read no body; of a short one the method is what is wrong. */
+  /**
+   * The limit for paths that do not accept a body. A larger body is rejected for its size. With a smaller one, a wrong
+   * method is reported first.
+   */
   bodyBytesMax: 64 * 1024,
-  /** Nobody pipelines; the answers of a thousand would fill the memory. */
+  /**
+   * Requests in flight per connection. Real clients do not pipeline, and the responses to a thousand pipelined requests
+   * would fill the memory.
+   */
   inFlightMax: 4,
-  /** Far more than people and monitors ask, and far less than would be felt by Kafka clients. */
+  /** These rates are far above what users and monitoring need, and far below what would affect Kafka clients. */
   health: { perSecond: 200, burst: 200, waitMsMax: 5_000 },
   routes: { perSecond: 100, burst: 200, waitMsMax: 5_000 },
-  /** How long answers under way may take when the node stops. */
+  /** How long responses in flight may take when the node stops. */
   closeMsMax: 1_000,
 }
 
-/** Imported as a module, Node would load its whole fetch and WebSocket client for the names that this module exports too. */
+/**
+ * An ES import would make Node load its whole fetch and WebSocket client, because `node:http` also exports their names.
+ */
 const http = process.getBuiltinModule('node:http')
 
 const reading: ReadonlySet<string> = new Set(['GET', 'HEAD'])
@@ -117,24 +131,24 @@ const reading: ReadonlySet<string> = new Set(['GET', 'HEAD'])
 export class HttpServer {
   readonly #options: HttpOptions
   readonly #sockets = new Set<Socket>()
-  /** Those that are neither WebSockets nor admitted; whoever was answered last is the last. */
+  /** Connections that are neither WebSockets nor in `#admitted`, ordered from the least to the most recently served. */
   readonly #plain = new Set<Socket>()
-  /** Of producers and workers, which count against the limits of the Kafka port instead. */
+  /** Connections of producers and workers. They count against the limits of the Kafka port instead. */
   readonly #admitted = new Set<Socket>()
   readonly #guard: WriteGuard
   #writes: Writes | null = null
   readonly #inFlight = new WeakMap<Socket, number>()
-  /** What begins on a connection once it has nothing in flight. */
+  /** An action to run once the connection has no request in flight. */
   readonly #next = new WeakMap<Socket, () => void>()
   readonly #webSockets: WebSockets
   readonly #healthPace: Pace
-  /** Of everything but health. Whoever answers at length charges it for that. */
+  /** The rate limiter for everything except health checks. Routes charge it extra for large responses. */
   readonly pace: Pace
   #servers: readonly Server[] = []
-  /** Amid their TLS handshake, by their own address. */
+  /** Connections in their TLS handshake, by client address and port. */
   readonly #greeting = new Map<string, Socket>()
   readonly #guests = new Guests(bounds.connectionsMax)
-  /** Null until it is known who the users are, or where there are none. */
+  /** Null until the users are loaded, or if the listener has no authentication. */
   #callers: Callers | null = null
   #build: (() => Promise<App>) | null = null
   #app: Promise<App> | null = null
@@ -147,7 +161,7 @@ export class HttpServer {
     this.pace = new Pace(bounds.routes, options.clock)
   }
 
-  /** Throws `LISTEN` when the port cannot be had. */
+  /** Throws `LISTEN` if the port cannot be bound. */
   static async open(options: HttpOptions): Promise<HttpServer> {
     const server = new HttpServer(options)
     const { host, port } = options
@@ -161,24 +175,24 @@ export class HttpServer {
     return (first?.address() as AddressInfo | undefined)?.port ?? 0
   }
 
-  /** Open connections, WebSockets among them. */
+  /** The number of open connections, including WebSockets. */
   get connectionCount(): number {
     return this.#sockets.size
   }
 
-  /** From now on there is more than health; `build` is called when it is first asked for. */
+  /** Starts serving routes in addition to the health checks. `build` is called on the first request for a route. */
   serve(build: () => Promise<App>, callers: Callers | null = null, writes: Writes | null = null): void {
     this.#build = build
     this.#callers = callers
     this.#writes = writes
   }
 
-  /** The connection no longer counts against `connectionsMax`, and is not closed to make room for another. */
+  /** Exempts a connection from `connectionsMax`, so that it is not evicted for a new one. */
   admit(socket: Socket): void {
     if (this.#plain.delete(socket)) this.#admitted.add(socket)
   }
 
-  /** Lets clients open WebSockets at a path. Whoever mounts it closes its sockets when the node stops. */
+  /** Lets clients open WebSockets at a path. The caller must close those sockets when the node stops. */
   webSocket(path: string, route: WebSocketRoute): void {
     this.#webSockets.mount(path, route)
   }
@@ -187,18 +201,18 @@ export class HttpServer {
     this.#writes?.endLogins()
   }
 
-  /** Only health is answered any more: what the routes would tell of is being closed. */
+  /** From now on only health checks are served, because the broker behind the routes is closing. */
   stop(): void {
     this.#build = null
     this.#writes?.stop()
     this.#writes = null
   }
 
-  /** Lets answers under way go out, for a second at most. */
+  /** Closes the listener. Responses in flight get at most a second to finish. */
   async close(): Promise<void> {
     this.stop()
     const closed = this.#servers.map(server => new Promise<void>(resolve => server.close(() => resolve())))
-    // Idle ones, those that dawdle, and WebSockets that their owner has left.
+    // Close idle connections, clients that are slow to send a request, and WebSockets that their route left open.
     for (const socket of this.#sockets) if ((this.#inFlight.get(socket) ?? 0) === 0) socket.destroy()
     const timer = this.#options.clock.setTimer(bounds.closeMsMax, () => {
       for (const socket of [...this.#sockets, ...this.#greeting.values()]) socket.destroy()
@@ -219,7 +233,7 @@ export class HttpServer {
       keepAliveTimeout: bounds.keepAliveMs,
       connectionsCheckingInterval: bounds.checkMs,
       maxHeaderSize: bounds.headerBytesMax,
-      // Missing, it is refused in words.
+      // `takeTarget` rejects a missing Host header instead, with an explanation.
       requireHostHeader: false,
     }
     const onRequest = (request: IncomingMessage, response: ServerResponse) => this.#onRequest(request, response)
@@ -230,7 +244,7 @@ export class HttpServer {
       if (request.headers.upgrade?.toLowerCase() === 'websocket') this.#onUpgrade(request, socket, head)
       else this.#whenAnswered(socket as Socket, () => passOver(server, request, socket, head))
     })
-    // Nobody is asked for a body that is not wanted.
+    // Handle `Expect` here, so that Node sends no `100 Continue` for a body that will be rejected.
     server.on('checkContinue', (request, response) => this.#onRequest(request, response))
     server.on('checkExpectation', (request, response) => this.#onRequest(request, response))
     server.on('connect', (_request, socket) => {
@@ -241,7 +255,9 @@ export class HttpServer {
     return server
   }
 
-  /** Health is told to everybody, so that nobody is turned away for want of a certificate. */
+  /**
+   * A client certificate is requested but never required in the handshake, because health checks must work without one.
+   */
   #newTlsServer(options: ServerOptions, onRequest: RequestListener, tls: TlsCredentials): Server {
     const clientAuth = tls.settings.clientAuth === 'none' ? 'none' : 'requested'
     const https = process.getBuiltinModule('node:https')
@@ -255,7 +271,7 @@ export class HttpServer {
     return server
   }
 
-  /** Who says nothing makes room for others here, too. */
+  /** Tracks a connection during its TLS handshake. At the limit, stalled handshakes are closed to admit new ones. */
   #greet(socket: Socket): void {
     const client = clientOf(socket)
     const greeting = this.#greeting
@@ -276,11 +292,11 @@ export class HttpServer {
   }
 
   /**
-   * At the bound whoever was answered longest ago makes room: those that never ask anything must not keep away whoever asks
-   * whether the broker is well.
+   * At the connection limit, closes the least recently served connection. Idle connections must not lock out health
+   * checks.
    */
   #onConnection(socket: Socket): void {
-    // It comes a second time where an offer to upgrade was passed over.
+    // The event fires a second time for a connection whose upgrade offer was declined.
     if (this.#sockets.has(socket)) return
     const [oldest] = this.#plain
     if (oldest !== undefined && this.#plain.size >= bounds.connectionsMax) {
@@ -319,7 +335,7 @@ export class HttpServer {
     const isHealth = healthPaths.has(pathOf(request))
     const pace = isHealth ? this.#healthPace : this.pace
     const go = () => {
-      // Its client may be gone by now.
+      // The client may have disconnected while the request was queued.
       if (request.socket.destroyed) return
       if ('refusal' in asked) refuse(request, response, asked.refusal)
       else this.#answer(request, response, asked, isHealth)
@@ -327,7 +343,7 @@ export class HttpServer {
     pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
   }
 
-  /** Only what is refused here is paced. */
+  /** Only refused write requests pass through the rate limiter. */
   #onWrite(request: IncomingMessage, response: ServerResponse, asked: Asked, write: WritePath): void {
     const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked, write)
     if (refusal === null) {
@@ -366,7 +382,7 @@ export class HttpServer {
     else this.#route(request, response, () => this.#guard.permissionsOf(this.#guarded(request, asked)))
   }
 
-  /** Answered without anything that could fail or would have to be loaded. */
+  /** Health checks depend on nothing that could fail or would have to be loaded. */
   #answerHealth(request: IncomingMessage, response: ServerResponse): void {
     if (pathOf(request) === '/livez') {
       answer(request, response, 200, { status: 'alive' })
@@ -378,7 +394,10 @@ export class HttpServer {
     this.#mayHearWhy(request).then(mayHear => answer(request, response, status, mayHear ? verdict : inCodes(verdict)))
   }
 
-  /** Whether the client is told reasons in words without a login. Until the users are known, TLS means that it needs a certificate. */
+  /**
+   * Whether the client may see the text of health reasons without credentials. Until the users are loaded, a TLS client
+   * needs a certificate for that.
+   */
   #isOpenTo(request: IncomingMessage): boolean {
     const { tls = null } = this.#options
     return (
@@ -387,7 +406,7 @@ export class HttpServer {
     )
   }
 
-  /** Clients that have not authenticated are told codes only. Never rejects. */
+  /** Whether the client may see the text of health reasons. Other clients get only codes. Never rejects. */
   async #mayHearWhy(request: IncomingMessage): Promise<boolean> {
     if (this.#isOpenTo(request)) return true
     if (!this.#callers?.areKnown || request.headers.authorization === undefined) return false
@@ -397,7 +416,10 @@ export class HttpServer {
     )
   }
 
-  /** Whoever asks on and on without reading the answers is disconnected. */
+  /**
+   * Counts a request as in flight. Disconnects a client that keeps sending requests without reading the responses, and
+   * then returns false.
+   */
   #mayAnswer(request: IncomingMessage, response: ServerResponse): boolean {
     const { socket } = request
     const count = (this.#inFlight.get(socket) ?? 0) + 1
@@ -427,12 +449,12 @@ export class HttpServer {
 
   #clientRefusal(request: IncomingMessage, asked: Asked): Problem | null {
     if (!this.#allowsHost(request, asked.host)) return foreignHost(asked.host ?? '')
-    // The console's scripts hold no data, and must load behind any proxy, so that the console can show what is refused.
+    // The console's scripts hold no data, and must load behind any proxy, so that the console can display the error.
     const isAllowed =
       this.#guard.allowsPage(this.#guarded(request, asked)) || this.#options.pages?.wants(request, pathOf(request))
     if (!isAllowed) return foreignOrigin(request.headers.origin ?? '')
     const uncertified = healthPaths.has(pathOf(request)) ? null : this.#callers?.certificateRefusal(request)
-    // A node that is starting has not read its users yet, and one of them may be this client.
+    // A starting node has not loaded its users yet, and this client may be one of them. So report "not ready" instead.
     if (uncertified) return this.#options.health.isReady ? uncertified : this.#notReady(request)
     return null
   }
@@ -480,7 +502,7 @@ export class HttpServer {
     )
   }
 
-  /** As after an update under a running program. */
+  /** Reports that the routes' code failed to load, as happens when the program is upgraded while it runs. */
   #notLoaded(request: IncomingMessage, response: ServerResponse, error: unknown): void {
     const what = 'the routes of HTTP could not be loaded; if the program was replaced since it started, restart it'
     this.#options.log.error('http', { cause: String(error) }, what)
@@ -525,7 +547,7 @@ export class HttpServer {
     return this.#webSockets.refusalOf(pathOf(request)) ?? (isFull ? tooManyWebSockets : null)
   }
 
-  /** What is no HTTP, too long, or did not come in time. */
+  /** Handles input that is not HTTP, is too long or arrives too slowly. */
   #onClientError(error: Error, socket: Socket): void {
     const code = systemCode(error) ?? (error as NodeJS.ErrnoException).code
     if (code?.startsWith('ERR_SSL') || code?.startsWith('ERR_TLS')) {
@@ -546,7 +568,7 @@ export class HttpServer {
   }
 }
 
-/** Nothing of what the node is called, where its disk is, or which others there are. */
+/** Reduces a health report to its codes, which reveal no node names, disk paths or other nodes. */
 function inCodes({ status, reasons = [], warnings = [] }: ReturnType<Health['verdict']>) {
   const codesOf = (all: typeof reasons) => all.map(({ code }) => ({ code }))
   return {
@@ -597,7 +619,7 @@ function notServed(method: string): Problem {
   return problem('METHOD_NOT_ALLOWED', `${method} is not served here`, `this path is read-only: ${methods}`)
 }
 
-/** As much of a header as is told to its sender. */
+/** Quotes a header value for an error message, truncated. */
 function shown(header: string): string {
   return `'${header.slice(0, 100)}'`
 }
@@ -606,7 +628,10 @@ function pathOf({ url = '' }: IncomingMessage): string {
   return url.split('?', 1)[0] as string
 }
 
-/** Of what the parser gave up at its first word: a line of HTTP, or something else altogether. */
+/**
+ * For input that the parser rejected at its first word: whether it is an HTTP request line with an unknown method, or
+ * not HTTP at all.
+ */
 function isRequest(error: Error): boolean {
   const { rawPacket } = error as { rawPacket?: Buffer }
   return /^[A-Z]+ \S+ HTTP\/1\.[01]\r?\n/.test(rawPacket?.toString('latin1', 0, 1024) ?? '')

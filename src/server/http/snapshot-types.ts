@@ -14,15 +14,15 @@ import type { Subject } from './subject.ts'
 
 export interface QueueSnapshot {
   readonly partitions: readonly { readonly labels: string; readonly of: QueueCounts }[]
-  /** By group: its partitions without counts. */
+  /** For each group, the number of partitions whose counts are unknown. */
   readonly unknown: ReadonlyMap<string, number>
   readonly activity: readonly (readonly [groupId: string, QueueActivity])[]
-  /** Groups whose series did not fit. */
+  /** The number of groups omitted because of the series limit. */
   readonly leftOut: number
   readonly lines: number
 }
 
-/** What one of thousands is called, written once for all metrics that have it. */
+/** A partition or an offset with its label text, which is formatted once and shared by all its metrics. */
 export interface Series<T> {
   readonly labels: string
   readonly of: T
@@ -35,7 +35,7 @@ export interface Snapshot {
   readonly nodeId: number
   readonly cluster: ClusterView
   readonly disk: { readonly totalBytes: number; readonly usableBytes: number }
-  /** All topics; those in `topics` have series of their own. */
+  /** Counts all topics. Only those in `topics` have their own series. */
   readonly topicCount: number
   readonly partitionCount: number
   readonly storedBytes: number
@@ -43,13 +43,13 @@ export interface Snapshot {
   readonly archive: Archive | null
   readonly storeUse: Activity['storeUse']
   readonly diskless: DisklessFigures | null
-  /** Over all partitions that this node tells of. */
+  /** Tiered storage totals over all partitions that this node reports. */
   readonly archived: Archived | null
   readonly storePrices: StorePrices
   readonly topics: readonly ToldTopic[]
   readonly partitions: readonly Series<Topic['partitions'][number]>[]
   readonly offsets: readonly Series<GroupOffset>[]
-  /** All that this node coordinates; those in `groups` have series of their own. */
+  /** All groups that this node coordinates. Only those in `groups` have their own series. */
   readonly listed: readonly ListedGroup[]
   readonly queues: QueueSnapshot
   readonly groups: readonly GroupView[]
@@ -68,9 +68,15 @@ export interface Archived {
   readonly waitingSeconds: number
 }
 
-/** A topic with those of its partitions that this node tells of; `count` is how many it has, null where another node says so. */
+/**
+ * A topic with the partitions that this node reports. `count` is the topic's total number of partitions, or null if
+ * another node reports that.
+ */
 export interface ToldTopic extends Pick<Topic, 'name' | 'internal' | 'partitions'> {
   readonly count: number | null
-  /** What went through this node, whoever leads now: a counter that fell and rose with the lead would show traffic that never was. */
+  /**
+   * The traffic through this node, regardless of current leadership. A counter that fell and rose with leadership would
+   * show traffic that never happened.
+   */
   readonly traffic: Traffic
 }

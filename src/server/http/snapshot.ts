@@ -1,10 +1,12 @@
 /**
- * What one scrape is told, gathered in small steps so that requests have their turns between them.
+ * The data for one metrics scrape. It is gathered in small steps, so that requests are served in between.
  *
- * Bound: `tidelog.metrics.series.max` lines belong to single groups and partitions: first the groups, as nobody else tells of
- * them, then the queues, then the topics, each in order of name (those of ours last). What is beyond is counted, and is part of the totals.
+ * At most `tidelog.metrics.series.max` lines belong to individual groups and partitions. Groups come first, because no
+ * other node reports them, then queues, then topics. Each kind is taken in name order, with internal topics last.
+ * Anything beyond the limit is counted as left out, but is still part of the totals.
  *
- * Of several nodes each tells of the partitions that it leads and of the groups that it coordinates: sums over all nodes are right.
+ * In a cluster, each node reports the partitions that it leads and the groups that it coordinates, so sums over all
+ * nodes are correct.
  */
 
 import type { GroupView } from '../../broker/gateway/group-view.ts'
@@ -17,13 +19,18 @@ import { gatherQueues } from './queue-snapshot.ts'
 import type { Archived, Snapshot, ToldTopic } from './snapshot-types.ts'
 import { breathe, type Subject } from './subject.ts'
 
-/** Records whose time is looked up for one scrape, each at most one read from the disk; times are remembered. */
+/**
+ * The most record timestamps that one scrape looks up. Each costs at most one disk read, and the results are cached.
+ */
 export const lookUpsMax = 200
 
-/** Lines that each takes, about; the tables of metrics have them. */
+/**
+ * The approximate number of metric lines for each partition, topic, group and committed offset, according to the metric
+ * tables.
+ */
 export const linesOfOne = { partition: 8, topic: 5, group: 3, offset: 3 }
 
-/** Partitions or offsets that are looked at without a breath. */
+/** The number of partitions or offsets processed before yielding to the event loop. */
 const stepMax = 500
 
 type Partition = Topic['partitions'][number]
@@ -74,7 +81,10 @@ export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
   }
 }
 
-/** What nobody leads the controller tells of, or everybody where there is none: it must not go unseen. */
+/**
+ * Selects the partitions that this node reports. Leaderless partitions must not go unreported, so the controller
+ * reports them, or every node if there is no controller.
+ */
 function toldBy(storage: Pick<Storage, 'nodeId' | 'quorum'>): (partition: Partition) => boolean {
   const { nodeId } = storage
   const { leaderId } = storage.quorum()
@@ -97,7 +107,9 @@ export function toldOf(
   return { name, internal, partitions: told, count: told[0] === partitions[0] ? partitions.length : null, traffic }
 }
 
-/** A topic is there as a whole or not at all. Those of ours have what room is left. */
+/**
+ * Selects the topics that fit into `linesMax`. A topic is included whole or not at all, and internal topics come last.
+ */
 export function topicsWithRoom<T extends Pick<Topic, 'internal' | 'partitions'>>(
   topics: readonly T[],
   linesMax: number,

@@ -1,4 +1,6 @@
-/** Metrics of the object store: what is asked of it, what is in it, what waits. Without a store they have no series. */
+/**
+ * Metrics of the object store: requests, stored bytes and the upload backlog. They have no series if there is no store.
+ */
 
 import { dollarsOfRoom } from '../../config/store-prices.ts'
 import type { StoreUse } from '../../engine/tiering/request-gate.ts'

@@ -1,4 +1,4 @@
-/** Sends the responses that are produced while they are sent. Their number is bounded, and each goes at the pace of its client. */
+/** Sends streamed responses. Their number is limited, and each follows its client's backpressure. */
 
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -16,13 +16,13 @@ export interface StreamParts {
 export class Streams {
   #open = 0
 
-  /** Throws `HttpProblem` when there are too many. */
+  /** Throws `HttpProblem` if the limit on streams is reached. */
   requireRoom(): void {
     if (this.#open < streamsMax) return
     throw new HttpProblem('BUSY', `${streamsMax} responses are being streamed`, 'try again in a moment')
   }
 
-  /** Rejects with what the chunks threw, after it has closed the connection. */
+  /** If the chunk iterator throws, closes the connection and rejects with that error. */
   async send(
     request: IncomingMessage,
     response: ServerResponse,
@@ -38,11 +38,12 @@ export class Streams {
         for await (const chunk of streamed.chunks) {
           await beforeChunk()
           signal.throwIfAborted()
-          // An empty chunk sends nothing, but shows that the route is at work.
+          // An empty chunk sends nothing, but resets the idle timeout while the route is still working.
           if (chunk.length === 0) request.socket.setTimeout(request.socket.timeout ?? 0)
           else if (!response.write(chunk)) await once(response, 'drain', { signal })
         }
-        // A route that ends early for the signal has not sent everything.
+        // A route that ended early because of the signal has not sent everything, so the response must not look
+        // complete.
         signal.throwIfAborted()
       }
       response.end()
@@ -60,7 +61,7 @@ function headersOf({ contentType, fileName }: Streamed): Record<string, string> 
     'content-type': contentType,
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
-    // nginx would hold back progress and live records.
+    // Without this, nginx would buffer progress updates and live records.
     'x-accel-buffering': 'no',
     ...(fileName !== null && { 'content-disposition': `attachment; filename="${fileName.replace(/[^\w.-]/g, '_')}"` }),
   }

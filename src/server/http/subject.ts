@@ -1,4 +1,7 @@
-/** What the HTTP door tells of: the running node, asked for anew with each request, because it may be swapped for another. */
+/**
+ * The running node, as the HTTP routes see it. The broker and the engine are looked up for each request, because they
+ * may be swapped.
+ */
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { Broker } from '../../broker/broker.ts'
@@ -16,13 +19,13 @@ export interface Subject {
   readonly engine: () => Engine
   readonly clock: Clock
   readonly version: string
-  /** Wall time at which the node was started. */
+  /** The wall clock time at which the node was started. */
   readonly startedAtMs: number
-  /** Where clients connect; null for a door that is closed. */
+  /** The address of each listener. Null for a disabled one. */
   readonly doors: () => DoorTexts
   /** How Kafka clients connect. */
   readonly clientSettings?: () => ClientSettings
-  /** Open connections by door. */
+  /** The number of open connections for each listener. */
   readonly connections: () => Readonly<Record<string, number>>
   /** Bytes of Kafka requests that are arriving or in flight. */
   readonly requestBytes: () => number
@@ -35,7 +38,7 @@ export type DoorTexts = {
   readonly http: string | null
 }
 
-/** The node as one caller may see it. */
+/** The node as one caller may see it, under that caller's ACLs. */
 export interface Seen extends Subject {
   readonly caller: Caller
   /** The broker under the caller's ACLs and quotas. */
@@ -56,7 +59,7 @@ export function seenBy(subject: Subject, caller: Caller): Seen {
   }
 }
 
-/** Lets whatever waits for the event loop have its turn. */
+/** Yields to the event loop. */
 export function breathe(): Promise<void> {
   return new Promise(resolve => setImmediate(resolve))
 }

@@ -1,6 +1,7 @@
 /**
- * What a request asks for, and whom (RFC 9112, 3.2): the target may name its host, as proxies are asked, and then the Host
- * header does not count. What is ambiguous is refused: two parties could understand it in two ways.
+ * Parses a request's target and host (RFC 9112, 3.2). If the target is an absolute URL, as sent to proxies, its host
+ * overrides the Host header. An ambiguous request is rejected, because a proxy and this server could read it
+ * differently.
  */
 import type { IncomingMessage } from 'node:http'
 import { hostOf } from './hosts.ts'
@@ -13,11 +14,11 @@ const badHost = problem('BAD_REQUEST', 'the Host header is not a valid host', hi
 const badTarget = problem('BAD_REQUEST', 'the target is neither a path nor a URL of http', 'ask for a path, as /readyz')
 
 export interface Asked {
-  /** Undefined where an old client does not say it. */
+  /** Undefined if an HTTP/1.0 client sent no Host header. */
   readonly host: string | undefined
 }
 
-/** Leaves the path and the query as the request's `url`, whichever way they were asked for. */
+/** Validates the target, and rewrites `request.url` to just the path and the query, whichever form the client used. */
 export function takeTarget(request: IncomingMessage): Asked | { readonly refusal: Problem } {
   const { url = '', httpVersion, headersDistinct } = request
   const { host: hosts = [] } = headersDistinct

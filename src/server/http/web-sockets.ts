@@ -1,4 +1,4 @@
-/** Paths at which a connection becomes a WebSocket. The library is loaded when the first client asks for one. */
+/** Upgrades connections to WebSockets at registered paths. The library is loaded on the first upgrade. */
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { WebSocket, WebSocketServer } from 'ws'
@@ -10,7 +10,7 @@ import { type Problem, problem } from './problem.ts'
 import type { CommandRefusals } from './write-guard.ts'
 
 export interface WebSocketRoute {
-  /** A longer message ends its connection with code 1009 and the reason. */
+  /** A longer message closes its connection with code 1009 and a reason text. */
   readonly messageBytesMax: number
   /** Called with each new connection, which belongs to the callee from then on. */
   readonly onConnection: (socket: WebSocket, remote: Address, client: WebSocketClient) => void
@@ -18,7 +18,7 @@ export interface WebSocketRoute {
 
 export interface WebSocketClient {
   readonly visitor: Visitor
-  /** What `WriteGuard` says about it. */
+  /** The commands that `WriteGuard` denies this client. */
   readonly refusals: CommandRefusals
 }
 
@@ -73,7 +73,10 @@ export class WebSockets {
 
 const messageTooLong = 1009
 
-/** The library closes with a number alone; the reason is what a page in a browser can show. */
+/**
+ * Adds a reason text when a message is too long. The library sends only a close code, and a web page can show only the
+ * reason.
+ */
 function sayWhy(webSocket: WebSocket, { messageBytesMax }: WebSocketRoute): void {
   const close = webSocket.close.bind(webSocket)
   const tooLong = `a message may have ${messageBytesMax} bytes`
@@ -88,7 +91,7 @@ async function newServer({ messageBytesMax }: WebSocketRoute): Promise<WebSocket
     maxPayload: messageBytesMax,
     // Each compressed connection would hold some 300 KB.
     perMessageDeflate: false,
-    // There are none; the library would agree to the first that is offered.
+    // There are no subprotocols. By default the library would accept the first one offered.
     handleProtocols: () => false,
   })
 }

@@ -1,9 +1,10 @@
 /**
- * The checks that every HTTP request passes before it may change something or read records. The server has checked its Host header before, and the
- * route checks its user and ACLs afterwards.
+ * The checks that every HTTP request must pass before it may change something or read records. The server checks the
+ * Host header before them, and the route checks the user and ACLs after them.
  *
- * A browser sends a user's stored credentials, and reaches loopback, for any page. So a request must come from a page of this same
- * origin or from no page at all, and must be JSON, which a foreign page cannot send without a CORS preflight. None is ever granted.
+ * They guard against cross-site requests: for any page, a browser sends the user's stored credentials and can reach
+ * loopback. So a request must come from a same-origin page or from no page at all. It must also be JSON, which a
+ * foreign page cannot send without a CORS preflight. No preflight is ever granted.
  */
 import type { IncomingMessage } from 'node:http'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
@@ -15,22 +16,27 @@ import { type Problem, problem } from './problem.ts'
 
 export interface GuardedRequest {
   readonly request: IncomingMessage
-  /** The host that it asks for, with its port. */
+  /** The requested host, with its port. */
   readonly host: string | undefined
   /** Whether the node has users or requires client certificates. */
   readonly isAuthenticated: boolean
 }
 
-/** `queue`: produce and work on queues. `change`: what the console has added. `preview`: changes nothing in the cluster. */
+/**
+ * `queue` is for producing and working on queues, `change` for the console's administrative changes, and `preview` for
+ * requests that change nothing in the cluster.
+ */
 export type WriteKind = 'queue' | 'change' | 'preview'
 
-/** Why a client may not change anything, and may not read records. */
+/** The reasons why a client may not make changes or read records. A field is null if that is allowed. */
 export interface Permissions {
   readonly changes: Problem | null
   readonly records: Problem | null
 }
 
-/** Why a client of the text protocol may not change anything, and may not use queues. */
+/**
+ * The reasons why a client of the text protocol may not make changes or use queues. A field is null if that is allowed.
+ */
 export interface CommandRefusals {
   readonly changes: Problem | null
   readonly queues: Problem | null
@@ -53,7 +59,7 @@ export class WriteGuard {
     this.#isConsoleReadOnly = mode === 'read-only'
   }
 
-  /** Null for a request whose body may be read. */
+  /** Returns null if the request may proceed to reading its body. */
   refusalOf(guarded: GuardedRequest, kind: WriteKind = 'queue'): Problem | null {
     const { request } = guarded
     if (!this.#isOwnPage(guarded)) return foreignPage
@@ -63,8 +69,9 @@ export class WriteGuard {
   }
 
   /**
-   * Without authentication, records are for the clients that may also write: an operator may have published the port for its metrics
-   * alone. A foreign page could not read a response, but it could start searches and learn from the time that they take.
+   * Without authentication, only clients that may write may read records, because an operator may have exposed the port
+   * just for its metrics. Foreign pages are denied too. They could not read a response, but could start searches and
+   * learn from their timing.
    */
   permissionsOf(guarded: GuardedRequest): Permissions {
     if (!this.#isOwnPage(guarded)) return { changes: foreignPage, records: foreignReader }
@@ -76,13 +83,19 @@ export class WriteGuard {
     }
   }
 
-  /** For a WebSocket, whose page has passed `AllowedHosts.allowsPage`. `--http-writes` covers only the commands of queues. */
+  /**
+   * For a WebSocket, whose page has already passed `AllowedHosts.allowsPage`. `--http-writes` restricts only the queue
+   * commands.
+   */
   webSocketRefusalsOf(guarded: GuardedRequest): CommandRefusals {
     const changes = this.#isConsoleReadOnly && isFromPage(guarded.request) ? readOnly : null
     return { changes, queues: changes ?? this.#clientRefusal(guarded) }
   }
 
-  /** For every route. The console's own page passes also under a name that only the node's certificate has. */
+  /**
+   * The origin check for every route. The console's own page also passes under a host name that appears only in the
+   * node's certificate.
+   */
   allowsPage({ request: { headers }, host }: GuardedRequest): boolean {
     return this.#hosts.allowsPage(headers.origin, host) || isSameOrigin(headers.origin, host)
   }
@@ -102,8 +115,9 @@ export class WriteGuard {
 }
 
 /**
- * A reverse proxy on this machine connects from loopback for clients from anywhere. It shows by a header of its own, by the public
- * name in the Host header, or by HTTP/1.0, which nginx uses unless it is told otherwise. A sidecar connects to the pod's address.
+ * Whether the request comes directly from this machine. A local reverse proxy also connects from loopback, on behalf of
+ * remote clients. It is detected by a proxy header, by a public name in the Host header, or by HTTP/1.0, which is
+ * nginx's default. A sidecar is detected because it connects to the pod's address.
  */
 function isLocal({ request: { socket, headers, httpVersion }, host }: GuardedRequest): boolean {
   return (
@@ -119,7 +133,7 @@ const isSameOrigin = (origin = '', host = '') => host !== '' && authorityOf(orig
 
 function bodyRefusal(request: IncomingMessage): Problem | null {
   const { headers, method } = request
-  // A foreign page cannot send a DELETE without a preflight, whatever its type.
+  // A foreign page cannot send a DELETE without a preflight, whatever its content type.
   if (method === 'DELETE' && !hasBody(request)) return null
   if (!/^application\/json\s*(?:;\s*charset="?utf-?8"?\s*)?$/i.test(headers['content-type'] ?? '')) return notJson
   if ((headers['content-encoding'] ?? 'identity').toLowerCase() !== 'identity') return compressed

@@ -1,4 +1,7 @@
-/** The broker as a service of connections: which answers may be large, and what becomes of faults. */
+/**
+ * Adapts the broker to the `Service` interface of connections, and classifies each request by the expected size of its
+ * response.
+ */
 import type { Rope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
 import { peerKeys } from '../../engine/api/peer-api.ts'
@@ -9,9 +12,9 @@ import type { Service } from '../net/connection.ts'
 import type { AnswerSize } from '../net/connection-limits.ts'
 
 /**
- * A fetch brings up to `fetch.max.bytes`: one at a time on a connection. A produce answer is a few bytes for each partition,
- * and producers pipeline. A join or sync waits for the other members of its group, whose coordinator bounds what that holds. All others
- * list topics, at worst all there are.
+ * A fetch returns up to `fetch.max.bytes`, so a connection runs one at a time. A produce response has a few bytes for
+ * each partition, and producers pipeline. JoinGroup and SyncGroup wait for the group's other members, and the
+ * coordinator bounds the memory that they hold. All other responses list topics, at worst all of them.
  */
 const answerSizes: ReadonlyMap<number, AnswerSize> = new Map([
   [apis.produce.key, 'small'],
@@ -21,7 +24,7 @@ const answerSizes: ReadonlyMap<number, AnswerSize> = new Map([
   [apis.syncGroup.key, 'held'],
 ])
 
-/** `broker` is asked for with each request. */
+/** `broker` is called for each request. */
 export function kafkaService(broker: () => Broker): Service & { answerSize(frame: Rope): AnswerSize } {
   return {
     answerSize: (frame: Rope) => answerSizes.get(peekRequest(frame).apiKey) ?? 'medium',
@@ -30,8 +33,8 @@ export function kafkaService(broker: () => Broker): Service & { answerSize(frame
 }
 
 /**
- * A node that starts without a majority serves no client, but an operator must be able to recover the cluster through it. Until
- * `isReady`, every other request closes its connection.
+ * A node that starts without a majority serves no clients, but an operator must be able to recover the cluster through
+ * it. Until `isReady`, any request other than ApiVersions or a cluster recovery closes its connection.
  */
 export function recoveryOnly(service: Pick<Service, 'answerSize' | 'answer'>, isReady: () => boolean): Service {
   return {

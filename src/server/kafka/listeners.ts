@@ -1,6 +1,6 @@
 /**
- * Where Kafka's clients come in: one listener, or several that differ in where they listen and in what they ask. Bounds on memory and
- * connections hold for all of them together.
+ * The listeners for Kafka clients: one, or several with different addresses and security protocols. The limits on
+ * memory and connections are shared by all of them.
  */
 
 import { asError } from '../../base/errors.ts'
@@ -25,15 +25,15 @@ import { KafkaLogins } from './sasl.ts'
 
 export interface KafkaDoorsOptions {
   readonly service: Service
-  /** As a listener's: only `admit` lets anybody in. */
+  /** If true, clients are served only after `admit`. See `ListenerOptions.opensLater`. */
   readonly opensLater: boolean
-  /** As a listener's. */
+  /** Whether fetch responses may use sendfile. See `ListenerOptions.sendsFiles`. */
   readonly sendsFiles: () => boolean
   readonly settings: Settings
   readonly authenticator: Authenticator
-  /** Opens the files of a listener's certificate; once for all that have the same. */
+  /** Loads a listener's certificate files. Listeners with the same TLS settings share the result. */
   readonly credentialsOf: (tls: TlsSettings) => Promise<TlsCredentials>
-  /** As a listener's. */
+  /** The connection rate throttle for an address. See `ListenerOptions.holdMs`. */
   readonly holdMs: (address: string) => number
   readonly currentQuotas: () => ConnectionQuotas
   readonly log: Logger
@@ -41,7 +41,7 @@ export interface KafkaDoorsOptions {
   readonly onFatal: (error: Error) => void
 }
 
-/** An open one, with the port that it has got. */
+/** An open listener, with the port that it was bound to. */
 export interface KafkaDoor extends KafkaListener {
   readonly listener: Listener
 }
@@ -51,7 +51,7 @@ export interface ClientSettings {
   readonly createsTopics: boolean
   readonly listeners: readonly {
     readonly name: string
-    /** Null: any name of this machine. */
+    /** Null if the listener accepts every name of this machine. */
     readonly host: string | null
     readonly port: number
     readonly tls: boolean
@@ -60,7 +60,10 @@ export interface ClientSettings {
   }[]
 }
 
-/** The name by which the first listener is known to all nodes of a cluster, and to its own clients where it has no other. */
+/**
+ * The name under which all nodes of a cluster know the first listener. It is also that listener's own name, unless one
+ * is configured.
+ */
 const firstName = 'kafka'
 
 export class KafkaDoors {
@@ -70,7 +73,7 @@ export class KafkaDoors {
     this.#doors = doors
   }
 
-  /** Throws `LISTEN` when one of the addresses cannot be had; then none stays open. */
+  /** Throws `LISTEN` if any address cannot be bound, after closing the listeners that were already open. */
   static async open(options: KafkaDoorsOptions): Promise<KafkaDoors> {
     const { settings, log } = options
     const doors: KafkaDoor[] = []
@@ -87,7 +90,7 @@ export class KafkaDoors {
     return new KafkaDoors(doors)
   }
 
-  /** Of the first listener. */
+  /** The address of the first listener. */
   get address(): Address {
     const { host, port } = this.#first
     return { host, port }
@@ -97,7 +100,7 @@ export class KafkaDoors {
     return this.#first.port
   }
 
-  /** The others, by name. */
+  /** The addresses of the other listeners, by name. */
   get more(): ReadonlyMap<string, Address> {
     return new Map(this.#doors.slice(1).map(({ name, host, port }) => [name, { host, port }]))
   }
@@ -115,7 +118,10 @@ export class KafkaDoors {
     return this.#first.listener.sharedLimits
   }
 
-  /** What tools are told of as configs. Without `listeners` there is one, which Kafka calls by its protocol. */
+  /**
+   * The listener configs that admin tools see. Without `listeners` there is a single listener, named after its protocol
+   * as in Kafka.
+   */
   get facts(): ReadonlyMap<string, string> {
     const doors = this.#doors.map(door => ({ ...door, name: door.name === firstName ? door.protocol : door.name }))
     return new Map([
@@ -142,7 +148,10 @@ export class KafkaDoors {
     return { createsTopics, listeners }
   }
 
-  /** What other nodes tell clients about where this one is: the first under its common name, too. `ownHost` is how they reach it. */
+  /**
+   * The addresses that other nodes advertise to clients for this node. The first listener also appears under the common
+   * name `kafka`. `ownHost` is the host at which the other nodes reach this one.
+   */
   addresses(ownHost: string): readonly (Address & { readonly name: string })[] {
     const addressOf = ({ advertise, port }: KafkaDoor) => advertise ?? { host: ownHost, port }
     const named = this.#doors.filter(({ name }) => name !== firstName)
@@ -156,7 +165,7 @@ export class KafkaDoors {
     await Promise.all(this.#doors.map(({ listener }) => listener.admit()))
   }
 
-  /** As a listener's. */
+  /** Closes the connections whose credentials are no longer valid, on every listener. */
   endLogins(): void {
     for (const { listener } of this.#doors) listener.endLogins()
   }
@@ -165,7 +174,7 @@ export class KafkaDoors {
     for (const { listener } of this.#doors) listener.dropConnections()
   }
 
-  /** As a listener's. */
+  /** Calls `Listener.part` on every listener, to disconnect clients safely before a shutdown. */
   async part(mayDropRecords: (connection: ConnectionContext) => boolean): Promise<void> {
     await Promise.all(this.#doors.map(({ listener }) => listener.part(mayDropRecords)))
   }
@@ -228,7 +237,7 @@ async function openListener(
     portOption: 'port',
     advertise,
     beside,
-    // Who names what a listener speaks has said whether it asks for logins.
+    // An explicitly configured listener uses SASL only if its security protocol says so.
     service: isShortWay || asksLogin(protocol) ? service : broker,
     opensLater,
     sendsFiles,
@@ -244,7 +253,7 @@ async function openListener(
     clock: nodeClock,
     log,
     loginLog,
-    // Only what must stop the process comes this far; the broker answers everything else.
+    // Only fatal errors get this far. The broker turns all others into responses.
     onFault: error => onFatal(asError(error)),
   })
 }

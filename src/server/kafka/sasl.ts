@@ -1,10 +1,12 @@
 /**
- * Logins of Kafka clients, as a service in front of the broker's. Each connection goes through this:
+ * SASL authentication of Kafka clients, as a `Service` that wraps the broker's. Each connection goes through these
+ * states:
  *
  *     ApiVersions* → SaslHandshake → SaslAuthenticate+ → requests … → SaslHandshake → SaslAuthenticate+ → requests …
  *
- * Nothing else is answered before a login, nor when a session has lasted its time. After SaslHandshake 0 the mechanism's messages come as
- * they are, without a request around them. Whoever logs in again must be the same, by the same mechanism.
+ * No other request is served before authentication, or after the session has expired. After SaslHandshake version 0,
+ * the SASL messages are sent raw, without a Kafka request header. Re-authentication must use the same principal and
+ * mechanism.
  */
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
@@ -30,11 +32,11 @@ import { guestFrameBytesMax, type SentAnswer, type Service } from '../net/connec
 export interface KafkaLoginsOptions {
   readonly service: Service
   readonly authenticator: Authenticator
-  /** By which clients may log in here, as far as the authenticator knows them. */
+  /** The mechanisms enabled on this listener. Only those that the authenticator supports are offered. */
   readonly mechanisms: readonly SaslMechanism[]
-  /** Whether clients must log in even where there are no users, and so nobody can. */
+  /** Whether clients must authenticate even while there are no users, in which case none can. */
   readonly isAlwaysAsked: boolean
-  /** Whether what is said here is encrypted. */
+  /** Whether the listener uses TLS. */
   readonly isEncrypted: boolean
   /** `connections.max.reauth.ms`; 0 for no limit. */
   readonly sessionMsMax: number
@@ -43,19 +45,22 @@ export interface KafkaLoginsOptions {
 }
 
 interface Visit {
-  /** The connection as the service sees it: of who logged in. */
+  /** The connection as the wrapped service sees it, with the authenticated principal. */
   readonly context: ConnectionContext
   login: Login | null
-  /** Monotonic; infinite where a session has no end. */
+  /** The session's expiry on the monotonic clock. Infinite if it does not expire. */
   endsMs: number
   exchange: { readonly mechanism: SaslMechanism; readonly steps: SaslExchange; readonly isBare: boolean } | null
   isBusy: boolean
   hasFailed: boolean
-  /** Requests before the login. */
+  /** The number of requests received before authentication. */
   rounds: number
 }
 
-/** The longest login has five: ApiVersions, twice where the first is too new, SaslHandshake, and two messages of SCRAM. */
+/**
+ * The most requests allowed before authentication. The longest normal exchange has five: ApiVersions (twice if the
+ * first version is too new), SaslHandshake, and two SCRAM messages.
+ */
 const roundsMax = 16
 
 export class KafkaLogins implements Service {
@@ -66,12 +71,15 @@ export class KafkaLogins implements Service {
     this.#options = options
   }
 
-  /** Before a login one message is answered after the other. */
+  /** Before authentication, requests count as `large`, so that they are processed one at a time. */
   answerSize(frame: Rope, connection: ConnectionContext) {
     return this.isGuest(connection) ? 'large' : this.#options.service.answerSize(frame, connection)
   }
 
-  /** Who has a certificate has said who he is, unless the listener is one of logins: there it is a key to the door and no more. */
+  /**
+   * Whether the client still has to authenticate. A client certificate counts as authentication, except on a SASL
+   * listener, where it only permits the connection.
+   */
   isGuest(connection: ConnectionContext): boolean {
     if (this.#visits.get(connection)?.login) return false
     if (this.#options.isAlwaysAsked) return true
@@ -129,7 +137,8 @@ export class KafkaLogins implements Service {
     const visit = this.#visitOf(connection)
     let error: KafkaErrorName = 'NONE'
     if (visit.exchange !== null) {
-      // As with Kafka. Else one connection could begin logins without an end.
+      // A second handshake during an exchange fails, as in Kafka. Otherwise one connection could start any number of
+      // exchanges.
       error = 'ILLEGAL_SASL_STATE'
       visit.hasFailed = true
       this.#say(connection, 'it started an authentication while another was in progress')
@@ -169,14 +178,18 @@ export class KafkaLogins implements Service {
       const { toClient, lifetimeMs } = await this.#step(authBytes, connection, visit)
       return answer('NONE', null, toClient, lifetimeMs)
     } catch (error) {
-      // Clients give up for good when they hear of a failed login; a connection that closes without a word is tried again.
+      // Close without a response. Clients treat SASL_AUTHENTICATION_FAILED as fatal, but retry after a closed
+      // connection.
       if (error instanceof TooBusy) return wordless
       if (!(error instanceof AuthenticationFailed)) throw error
       return { ...answer('SASL_AUTHENTICATION_FAILED', error.message, Buffer.alloc(0)), isLast: true }
     }
   }
 
-  /** There is no word for a failure: the connection closes. The log has heard of it from the authenticator. */
+  /**
+   * Handles a raw SASL message after SaslHandshake version 0. That format cannot report a failure, so the connection
+   * just closes. The authenticator has already logged the failure.
+   */
   async #bareStep(frame: Rope, connection: ConnectionContext, visit: Visit): Promise<SentAnswer> {
     try {
       const { toClient } = await this.#step(flattenRope(frame), connection, visit)
@@ -213,7 +226,7 @@ export class KafkaLogins implements Service {
     }
   }
 
-  /** How long the session lasts, as clients are told: 0 for no end. */
+  /** Starts a session. Returns its duration as reported to the client, with 0 for no limit. */
   #begin(visit: Visit, login: Login): number {
     const { clock, sessionMsMax } = this.#options
     const untilExpiryMs = login.expiresAtMs === null ? Number.POSITIVE_INFINITY : login.expiresAtMs - clock.nowMs()
@@ -268,7 +281,7 @@ function ofUser(connection: ConnectionContext, principal: () => string): Connect
   }
 }
 
-/** The connection closes, and that is all the answer there is. */
+/** Closes the connection without sending a response. */
 const wordless: SentAnswer = { ...ropeOf(Buffer.alloc(0)), isLast: true }
 const notTheSame = 'Re-authentication must use the same user and the same mechanism'
 const isSame = (before: Login | null, { principal, mechanism }: Login) =>

@@ -1,6 +1,7 @@
 /**
- * What the log says of who does not get in where clients log in. A flood of wrong passwords is refused in part, and closed unheard for the rest: it is one
- * line in ten seconds all the same, which counts both since the line before.
+ * Logs failed authentications and closed unauthenticated connections. In a flood of wrong passwords, some attempts are
+ * rejected and the other connections are closed unread. Both together produce at most one line every ten seconds, with
+ * both counts since the previous line.
  */
 import type { Clock } from '../../io/clock.ts'
 import { type Logger, RateLimitedLog } from './log.ts'
@@ -14,13 +15,13 @@ export class LoginLog {
     this.#log = new RateLimitedLog(log, clock)
   }
 
-  /** A login, at whatever door. */
+  /** Records a rejected authentication attempt, on any listener. */
   refused(client: string, why: string): void {
     this.#refused++
     this.#say(client, `rejected an authentication attempt: ${why}`)
   }
 
-  /** A connection of who had yet to log in. */
+  /** Records a connection that was closed before it authenticated. */
   closed(client: string, what: string): void {
     this.#closed++
     this.#say(client, what)

@@ -1,6 +1,6 @@
 /**
- * A line in the log for each thing that becomes of topics, records and groups. Of one kind at most so many are written a second;
- * what is left out is summed up in one line at the second's end, so that nothing goes without a word.
+ * Logs one line for each event that concerns topics, records or groups. Each kind of event is limited to
+ * `linesPerWindowMax` lines a second. The suppressed events are summarized in one line at the end of that second.
  */
 
 import type { BrokerEvent, ClusterEvent, Farewell, TransactionNews } from '../../engine/api/events.ts'
@@ -9,7 +9,7 @@ import type { Logger } from './log.ts'
 
 const windowMs = 1_000
 const linesPerWindowMax = 50
-/** What clients name themselves, and why they leave, in their words. */
+/** The maximum length of text that clients supply, such as their ids and their reasons for leaving. */
 const textCharsMax = 200
 
 interface Line {
@@ -25,7 +25,7 @@ interface Window {
   readonly component: Line['component']
   lines: number
   leftOut: number
-  /** Of numbers that say how much. */
+  /** Totals of the `summed` fields over the suppressed events. */
   readonly sums: Record<string, number>
 }
 
@@ -34,7 +34,7 @@ const summed: ReadonlySet<string> = new Set(['segments', 'records', 'bytes', 'of
 export class EventLog {
   readonly #log: Logger
   readonly #clock: Clock
-  /** By message: there are as many as the code has. */
+  /** Keyed by log message. The messages come from the code, so their number is bounded. */
   readonly #windows = new Map<string, Window>()
 
   constructor(log: Logger, clock: Clock) {

@@ -1,13 +1,14 @@
 /**
- * Where the log's lines go. Its reader may be gone, its terminal closed, its disk full: none of that ends a broker. What cannot be
- * written is lost, and the next line that can be is followed by one that says how many were.
+ * Writes log lines to standard error. A failed write never stops the broker, whether the reader has exited, the
+ * terminal is closed or the disk is full. The line is dropped, and the next successful line is followed by one with the
+ * number of dropped lines.
  */
 import { writeSync } from 'node:fs'
 import { systemCode } from '../../base/errors.ts'
 
 const standardError = 2
 
-/** How long a line waits for a reader that is behind. The process does nothing else meanwhile. */
+/** How long a line waits for a slow reader. The whole process is blocked meanwhile. */
 const waitMsMax = 500
 const pauseMs = 5
 
@@ -17,7 +18,7 @@ export class LogOutput {
   #lost = 0
   #why = ''
 
-  /** `write` takes what it can of the bytes, and says how many; throws like the system does. */
+  /** `write` writes as many bytes as it can and returns their count. It throws system errors, as `writeSync` does. */
   constructor(
     onGap: (lines: number, why: string) => void,
     write: (bytes: Uint8Array) => number = bytes => writeSync(standardError, bytes),
@@ -41,7 +42,7 @@ export class LogOutput {
   }
 
   #writeAll(bytes: Uint8Array): void {
-    // Whoever did not read for one line is not waited for with each of the next.
+    // After a dropped line, do not wait for the reader again until a write succeeds.
     let waitMs = this.#lost > 0 ? 0 : waitMsMax
     for (let rest = bytes; rest.length > 0; ) {
       try {

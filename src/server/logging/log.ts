@@ -1,6 +1,6 @@
 /**
- * The log on standard error: for people on a terminal, one JSON object a line otherwise. Fields: ts, level, component, msg,
- * and what the line is about.
+ * The broker's log on standard error: human-readable on a terminal, and otherwise one JSON object per line. The fields
+ * are ts, level, component and msg, plus those of the event.
  */
 
 import { Writable } from 'node:stream'
@@ -11,7 +11,9 @@ import { LogOutput } from './log-output.ts'
 
 export type { Logger } from 'pino'
 
-/** Written synchronously: the last line before an exit is the one that matters, and no thread is started for it. */
+/**
+ * The log is written synchronously, because the last line before an exit matters most. That also needs no extra thread.
+ */
 export async function openLog(level: LevelWithSilent, isTerminal: boolean): Promise<Logger> {
   const options = {
     level,
@@ -34,7 +36,7 @@ async function forPeople(output: LogOutput): Promise<DestinationStream> {
   return pretty({ destination: new Writable({ write }), ...prettyOptions })
 }
 
-/** How a line is shown to people. */
+/** The human-readable format of a line. */
 export const prettyOptions = {
   timestampKey: 'ts',
   translateTime: 'SYS:HH:MM:ss.l',
@@ -46,13 +48,13 @@ export const prettyOptions = {
 const quietMs = 10_000
 
 /**
- * For lines that a stranger on the network can cause: the first of a kind is written at once, then at most one each ten
- * seconds, which says how many were left out.
+ * For log lines that any remote client can trigger. The first line of a kind is written at once. After that there is at
+ * most one every ten seconds, which says how many were suppressed.
  */
 export class RateLimitedLog {
   readonly #log: Logger
   readonly #clock: Clock
-  /** By kind: kinds are written in the code, so that there are few. */
+  /** Keyed by kind. The kinds are fixed in the code, so there are few. */
   readonly #kinds = new Map<string, { quietUntilMs: number; leftOut: number }>()
 
   constructor(log: Logger, clock: Clock) {
@@ -60,7 +62,7 @@ export class RateLimitedLog {
     this.#clock = clock
   }
 
-  /** Gives whether the line was written. */
+  /** Returns whether the line was written. */
   warn(kind: string, fields: Readonly<Record<string, unknown>>, message: string): boolean {
     return this.#write('warn', kind, fields, message)
   }

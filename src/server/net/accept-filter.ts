@@ -1,6 +1,7 @@
 /**
- * Turns connections away before anything is made for them: Node asks a server's block list as soon as it has accepted one, and just closes what
- * that does not want. So who floods a port costs it a fraction of what his sockets would.
+ * Rejects connections before a socket object is created for them. Node checks a server's block list right after
+ * accepting a connection, and simply closes a blocked one. A connection flood therefore costs a fraction of what its
+ * sockets would.
  */
 import { BlockList, type SocketAddress } from 'node:net'
 import { plainHost } from '../../platform/sockets/address.ts'
@@ -8,7 +9,7 @@ import { plainHost } from '../../platform/sockets/address.ts'
 export class Gate extends BlockList {
   readonly #isClosedTo: (address: string) => boolean
 
-  /** `isClosedTo` is asked once for each connection. */
+  /** `isClosedTo` is called once for each connection. */
   constructor(isClosedTo: (address: string) => boolean) {
     super()
     this.#isClosedTo = isClosedTo

@@ -1,6 +1,6 @@
 /**
- * For how long connections have been waiting to be accepted. Node accepts one in each turn of the event loop, so that there are more of them as
- * long as no turn passes without one.
+ * Estimates how long the accept queue has been backed up. Node accepts one connection per event loop iteration, so the
+ * queue is non-empty for as long as every iteration accepts one.
  */
 import { setImmediate } from '../../platform/real-time.ts'
 export class Backlog {
@@ -8,7 +8,7 @@ export class Backlog {
   #isWatched = false
   #hasAccepted = false
 
-  /** One was accepted. Gives for how long there has been one in every turn. */
+  /** Records an accepted connection. Returns for how long every event loop iteration has accepted one. */
   accepted(nowMs: number): number {
     this.#hasAccepted = true
     if (!this.#isWatched) {
@@ -19,7 +19,7 @@ export class Backlog {
     return nowMs - this.#sinceMs
   }
 
-  /** Asked at the end of each turn, until none has come in one. */
+  /** Checks at the end of each event loop iteration, until one passes without an accept. */
   #watch(): void {
     setImmediate(() => {
       this.#isWatched = this.#hasAccepted

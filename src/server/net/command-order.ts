@@ -1,6 +1,6 @@
 /**
- * The order of one client's commands: one after the other, as they came; only those that may run side by side do, with others
- * of their kind and in the order in which they begin.
+ * Runs one client's commands one at a time, in arrival order. Consecutive commands that are marked as shared may run
+ * concurrently, and still start in order.
  */
 interface Waiting {
   readonly isShared: boolean
@@ -12,7 +12,7 @@ export class CommandTurns {
   #running = 0
   #isAlone = false
 
-  /** Does some work when its turn has come: at once where nothing is before it. */
+  /** Runs `work` when the earlier commands allow it, or at once if there are none. */
   run<T>(isShared: boolean, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const begin = () => {

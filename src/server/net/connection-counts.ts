@@ -1,4 +1,4 @@
-/** How many connections there are, and from where: `max.connections` and `max.connections.per.ip`. */
+/** Counts connections in total and by address, for `max.connections` and `max.connections.per.ip`. */
 export interface CrowdBounds {
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
@@ -13,7 +13,7 @@ export class Crowd {
     this.#bounds = bounds
   }
 
-  /** Why one more from there is turned away; null when it is not. */
+  /** Returns the limit that another connection from this address would exceed, or null if it is allowed. */
   boundAt(address: string): string | null {
     const { connectionsMax, connectionsPerAddressMax } = this.#bounds()
     if (this.#count >= connectionsMax) return 'max.connections is reached'

@@ -1,35 +1,42 @@
-/** What one client may make a broker hold, and for how long; `connection.ts` says what happens at each bound. */
+/**
+ * Limits on how much memory one client can make the broker hold, and for how long. `connection.ts` describes what
+ * happens at each limit.
+ */
 
 /**
- * What the answer to a request may grow to: many small ones may be pending at a time, one large one. One that is held may take
- * minutes, as long as others have to do something first; who holds it bounds what that costs.
+ * The size class of a request's response. A connection may have many `small` ones pending, but only one `large`. A
+ * `held` request may wait minutes for other clients, as JoinGroup does, and the component that holds it bounds its
+ * memory.
  */
 export type AnswerSize = 'small' | 'medium' | 'large' | 'held'
 
 export interface ConnectionLimits {
   readonly frameBytesMin: number
   readonly frameBytesMax: number
-  /** Requests whose answer has not gone out yet, by the size of the answer. */
+  /** The most requests whose response has not been sent yet, for each size class. */
   readonly pendingMax: Readonly<Record<AnswerSize, number>>
-  /** Bytes of requests in flight; one larger request is begun alone. */
+  /** The limit on the bytes of requests in flight. A single larger request runs alone. */
   readonly inFlightBytesMax: number
-  /** Bytes of answers that wait for the answer to an earlier request. */
+  /** The limit on the bytes of responses that are queued behind an earlier request. */
   readonly heldAnswerBytesMax: number
-  /** How long the first request may take from its first byte; found out up to a second later. */
+  /** How long the first request may take to arrive, counted from its first byte. It is enforced up to a second late. */
   readonly firstRequestMsMax: number
-  /** How long a frame that has begun may stand still. */
+  /** How long a partly received frame may stall. */
   readonly frameStallMsMax: number
-  /** A frame that comes slower than this, after `frameStallMsMax` on top, is given up. */
+  /** The minimum rate at which a frame must arrive, with `frameStallMsMax` as a grace period. */
   readonly frameBytesPerSecondMin: number
-  /** How long a client may take to log in, where it has to. */
+  /** How long a client may take to authenticate, if it has to. */
   readonly loginMsMax: number
-  /** -1 for no limit. */
+  /** The idle timeout, or -1 for none. */
   readonly idleMsMax: number
-  /** How long an answer may hold files. What the client has not taken by then is read into memory, once there is some. */
+  /**
+   * How long a sendfile response may keep files open. After that, its unsent part is read into memory, as soon as
+   * memory is available.
+   */
   readonly fromFilesMsMax: number
-  /** How long a client may take nothing of its answer while memory for answers is short. */
+  /** How long a client may read nothing of its response while response memory is short. */
   readonly untakenMsMax: number
-  /** How long earlier answers may take to go out on a connection that is being closed. */
+  /** How long a closing connection may take to send its earlier responses. */
   readonly closingMsMax: number
 }
 

@@ -1,49 +1,56 @@
 /**
- * How many new connections come in a second. Where clients log in that has a bound of its own, because a login takes the event loop half a
- * millisecond: who begins them by the thousand has a share of it, and no more. Each address has a few of its own besides, so that who floods a
- * port is in the way of his own address only.
+ * Limits the rate of new connections. Listeners with authentication have a default limit, because each authentication
+ * takes half a millisecond of the event loop. A flood of attempts then gets only a bounded share of the loop. Each
+ * address also has a small allowance of its own, so a flooding client blocks only its own address.
  */
 import { NewestMap } from '../../base/newest-map.ts'
 import { TokenBucket } from '../../security/token-bucket.ts'
 
-/** `max.connection.creation.rate` where nobody has set it. */
+/** The default of `max.connection.creation.rate`, which means no limit. */
 export const unbounded = 0x7fff_ffff
 const loginsPerSecondMax = 500
-/** Nobody may save up more than a second's worth: while those come in others wait to be accepted. */
+/**
+ * The shared bucket allows a burst of only one second's worth, because other connections wait to be accepted during a
+ * burst.
+ */
 const together = { samples: 1, sampleMs: 1_000 }
-/** Of an address, when there is no room among all. It saves up what a machine with many programs opens at its start. */
+/**
+ * The allowance of one address while the shared bucket is empty. Its burst is enough for a machine that starts many
+ * clients at once.
+ */
 const ownPerSecond = 20
 const own = { samples: 5, sampleMs: 1_000 }
 /**
- * When others have been waiting for so long to be accepted, this machine does not get done as many as that: then one of so many is let in. To close the
- * rest takes a tenth of the time, so that the next ones are heard.
+ * If the accept queue has been backed up for `ms`, this machine cannot sustain the configured rate. Only one in `oneOf`
+ * connections may then use the shared bucket. Closing a connection takes a tenth of the time of serving it, so the
+ * queue drains.
  */
 const late = { ms: 200, oneOf: 20 }
-/** Of more those that came longest ago are forgotten. */
+/** The most addresses tracked. Beyond that, the least recently seen are forgotten. */
 const addressesMax = 10_000
 
 export interface Arrival {
-  /** Whether he has to. */
+  /** Whether the client has to authenticate. */
   readonly logsIn: boolean
   readonly nowMs: number
-  /** For how long others have been waiting to be accepted. */
+  /** How long the accept queue has been backed up. */
   readonly waitMs: number
 }
 
 export class Arrivals {
   readonly #perSecondMax: () => number
   readonly #together = new TokenBucket(together)
-  /** Since one was let in while we were late. */
+  /** Counts the connections that arrived while the accept queue was backed up. */
   #passedOver = 0
-  /** Only of those for whom there was no room among all. */
+  /** Buckets only for addresses that the shared bucket has turned away. */
   readonly #byAddress = new NewestMap<string, TokenBucket>(addressesMax)
 
-  /** `perSecondMax`: `max.connection.creation.rate`. */
+  /** `perSecondMax` returns `max.connection.creation.rate`. */
   constructor(perSecondMax: () => number) {
     this.#perSecondMax = perSecondMax
   }
 
-  /** Why one who comes is turned away; null when he is let in, and counted. */
+  /** Returns why a new connection is rejected. Returns null if it is accepted, and then counts it. */
   whyNot(address: string, { logsIn, nowMs, waitMs }: Arrival): string | null {
     const perSecondMax = this.#perSecondMax()
     const isSet = perSecondMax < unbounded

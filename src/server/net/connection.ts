@@ -1,9 +1,10 @@
 /**
- * One client's connection: bytes in, frames to the service, answers out in the order of their requests.
+ * One client connection. It splits incoming bytes into frames, passes them to the service, and sends the responses in
+ * request order.
  *
- * Requests are begun as they arrive, without waiting for those before them. What a client can make us hold is bounded: the
- * requests in flight by number and bytes, answers by their size and by what the client has not read yet, half a frame by
- * the time it may take. At a bound the socket is not read, which the client's own TCP tells it.
+ * Requests start as they arrive, without waiting for earlier ones. The memory that a client can tie up is bounded:
+ * requests in flight by count and bytes, responses by their size and by the unread bytes, and a partial frame by a
+ * timeout. At a limit the broker stops reading the socket, and TCP applies backpressure to the client.
  */
 
 import type { Socket } from 'node:net'
@@ -27,89 +28,101 @@ import type { RequestBudget } from './request-budget.ts'
 import { type AnswerBudget, answerBytesMin } from './response-budget.ts'
 import { Untaken } from './unsent-bytes.ts'
 
-/** A request as it is cut out of what arrives. */
+/** One request, as split from the incoming bytes. */
 export interface Frame {
   readonly length: number
 }
 
-/** Cuts what arrives on a connection into requests. */
+/** Splits a connection's incoming bytes into requests. */
 export interface Framing<F extends Frame> {
-  /** Bytes that have arrived of which no request was made yet. */
+  /** Received bytes that are not part of a returned request yet. */
   readonly pendingBytes: number
-  /** How many more are known to come before there is one. */
+  /** How many more bytes the next request is known to need. */
   readonly missingBytes: number
   push(chunk: Buffer): void
-  /** What is left of the chunk that was pushed is copied: its memory may be used for something else. */
+  /** Copies the unconsumed rest of the last pushed chunk, whose memory may be reused. */
   keep?(): void
-  /** Where the next bytes had best be put before they are pushed; null for anywhere. */
+  /** The buffer into which the next bytes should be read before they are pushed. Null if any buffer will do. */
   room?(): Buffer | null
-  /** Memory that is held for bytes that have not arrived. */
+  /** Memory allocated for bytes that have not arrived yet. */
   readonly reservedBytes?: number
-  /** The next request; null until more is pushed. A `ProtocolError` is final. */
+  /** Returns the next request, or null until more bytes are pushed. After a `ProtocolError` the framing is unusable. */
   next(): F | null
-  /** Nothing more comes: `next` may make a request of what is left, to be answered with what is missing. */
+  /**
+   * Signals the end of input. `next` may then return the incomplete rest as a request, whose response says what is
+   * missing.
+   */
   end?(): void
-  /** How long half a request may stand still before it is ended like that, and the connection with it. */
+  /** How long a partial request may stall before `end` is called and the connection is closed. */
   readonly stallMsMax?: number
 }
 
-/** Of a request by somebody who has not logged in: there are tokens of several thousand bytes. */
+/** The maximum request size before authentication. It allows for tokens, which can have several thousand bytes. */
 export const guestFrameBytesMax = 64 * 1024
 
-/** Large requests of all Kafka connections lie in memory that is used again. */
+/** A pool of buffers for large requests, shared by all Kafka connections. */
 const requestMemory = new BufferPool(16 << 20)
 
 export const kafkaFraming = (limits: FrameLimits): Framing<Rope> => new FrameReader(limits, requestMemory)
 
-/** What answers requests. */
+/** Handles the requests of a connection. */
 export interface Service<F extends Frame = Rope> {
   answerSize(frame: F, connection: ConnectionContext): AnswerSize
-  /** Whether the client has yet to say who it is. Then it may send little, and has not long. */
+  /** Whether the client still has to authenticate. Until then its requests must be small, and it has a deadline. */
   isGuest?(connection: ConnectionContext): boolean
-  /** Asked about once a second: why the connection ends; null when it does not. */
+  /** Called about once a second. Returns a reason to close the connection, or null to keep it. */
   whyOver?(connection: ConnectionContext): string | null
   /**
-   * The answer as it goes on the wire; null for a request that wants none. A `ProtocolError` closes the connection, after
-   * the answers to earlier requests.
+   * Returns the encoded response, or null for a request that expects none. A `ProtocolError` closes the connection
+   * after the responses to earlier requests are sent.
    */
   answer(frame: F, connection: ConnectionContext): Promise<SentAnswer | null>
 }
 
-/** An answer of somebody who wants to know what became of it. */
+/** A response with optional hooks for what happens after it is sent. */
 export interface SentAnswer extends AnswerFrame {
-  /** Called once: whether the kernel took it all. */
+  /** Called once, with whether the kernel accepted the whole response. */
   readonly settled?: (isSent: boolean) => void
-  /** The connection ends with it. */
+  /** If true, the connection is closed after this response. */
   readonly isLast?: boolean
 }
 
-/** How long one connection may begin requests before the others have a turn: heavy ones come pipelined, too. */
+/**
+ * How long one connection may keep starting requests before it yields to the event loop. Expensive requests can be
+ * pipelined too.
+ */
 const workMsMax = 5
-/** Between the last answer and the end: some clients hear only the end of a connection that comes with it, and not why. */
+/**
+ * The delay between the last response and the close. If both arrive together, some clients notice only the close and
+ * not the error.
+ */
 const lastWordMs = 200
 
-/** What a request in flight costs besides its bytes, about; many tiny ones are bounded by it. */
+/** The approximate memory of a request in flight beyond its bytes. Charging it bounds the number of tiny requests. */
 const requestOverheadBytes = 1024
 
-/** What a connection needs of its listener. */
+/** What a connection needs from its listener. */
 export interface ConnectionHost<F extends Frame = Rope> {
   readonly service: Service<F>
   readonly framing: (limits: FrameLimits) => Framing<F>
-  /** Whether who has said that nothing more comes is answered what he asked before; else he is gone. */
+  /**
+   * Whether a client that has half-closed its connection still gets responses to its earlier requests. If false, it
+   * counts as disconnected.
+   */
   readonly answersAfterEnd: boolean
   readonly limits: ConnectionLimits
   readonly budget: RequestBudget
   readonly answers: AnswerBudget
   readonly clock: Clock
-  /** Null: the address that the client connected to. */
+  /** The advertised address. Null to advertise the address that the client connected to. */
   readonly advertise: Address | null
   readonly listenerName: string
   readonly listenerHost: string
-  /** Whether records may go to sockets out of their files; not inside TLS. */
+  /** Whether records may be sent with sendfile. Never true with TLS. */
   readonly sendsFiles: () => boolean
-  /** The connection is over; `misdeed` says what the client did wrong, null when nothing. */
+  /** Called when the connection has closed. `misdeed` says what the client did wrong, or is null. */
   closed(connection: Connection<F>, misdeed: Misdeed | null): void
-  /** What a request failed with that is not the client's doing. The connection closes. */
+  /** Reports a request failure that is not the client's fault. The connection then closes. */
   fault(error: unknown, connection: Connection<F>): void
 }
 
@@ -118,20 +131,20 @@ export interface Misdeed {
   readonly why: string
 }
 
-/** A request in flight, or answered and waiting for its turn on the wire. */
+/** A request that is in flight, or whose response is waiting to be sent in order. */
 interface Pending {
-  /** What it is charged with. */
+  /** The bytes charged to the request budget for it. */
   bytes: number
   readonly size: AnswerSize
   isAnswered: boolean
-  /** Its answer will not be sent: an earlier request failed, or the connection is over. */
+  /** The response will not be sent, because an earlier request failed or the connection has closed. */
   isDropped: boolean
   answer: SentAnswer | null
 }
 
 interface Taken<F extends Frame> {
   readonly frame: F
-  /** What it took on the wire. */
+  /** The frame's size on the wire. */
   readonly bytes: number
 }
 
@@ -149,17 +162,20 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #abort: AbortController | null = null
 
   readonly #frames: Framing<F>
-  /** A frame that is whole and must wait until there is room to begin it. */
+  /** A complete frame that cannot start yet because of the in-flight limits. */
   #parked: Taken<F> | null = null
-  /** Bytes that arrived and do not belong to a request in flight yet. */
+  /** Received bytes that do not belong to a request in flight yet. */
   #arrivedBytes = 0
-  /** Held for what comes next of half a request, and charged as well. */
+  /** Memory allocated for the rest of a partial request. It is charged to the budget too. */
   #reservedBytes = 0
-  /** Whether the socket is not read, and why: for a bound of this connection, or for that of all together. */
+  /**
+   * Whether reading is paused, and why: `own` for a limit of this connection, `budget` for the memory budget of all
+   * connections.
+   */
   #paused: 'no' | 'own' | 'budget' = 'no'
   #pausedAtMs = 0
 
-  /** In the order of arrival; those before `#firstPending` are done. */
+  /** In arrival order. The entries before `#firstPending` are done. */
   #pending: (Pending | null)[] = []
   #firstPending = 0
   readonly #pendingBySize: Record<AnswerSize, number> = { small: 0, medium: 0, large: 0, held: 0 }
@@ -167,26 +183,29 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #inFlight = 0
   #inFlightBytes = 0
   #heldAnswerBytes = 0
-  /** An answer that takes several turns is on its way: the others wait, and nothing more is begun or read, nor that the client has said its last. */
+  /**
+   * True while a response is being sent over several event loop iterations. Later responses wait, no request starts,
+   * and nothing is read, not even the end of input.
+   */
   #isSending = false
   #fromFiles: FileAnswer | null = null
   #fromFilesSinceMs = 0
   readonly #outbox: Outbox<SentAnswer>
   #resting = false
-  /** The client used more than its quota, and is not read from for a while. */
+  /** True while the client is throttled for exceeding its quota. Its socket is not read meanwhile. */
   #isQuiet = false
 
   #hasEnded = false
   #hadRequest = false
   readonly #beganMs: number
   readonly #untaken: Untaken
-  /** When bytes last went either way. */
+  /** When bytes were last sent or received. */
   #lastActivityMs: number
   #lastArrivalMs: number
-  /** When the frame that is arriving began, moved forward by the time for which we paused for a reason of our own. */
+  /** When the current frame began to arrive, shifted forward by the time spent in `own` pauses. */
   #frameBeganMs: number
 
-  /** `identity`: whom the client has proved to be by its certificate. */
+  /** `identity` comes from the client's certificate, and is null without one. */
   constructor(socket: Socket, host: ConnectionHost<F>, identity: Identity | null = null) {
     const { clock, advertise } = host
     this.#socket = socket
@@ -207,19 +226,22 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     socket.on('data', chunk => this.#onData(chunk))
     socket.on('drain', () => this.#onDrain())
     socket.on('end', () => this.#onEnd())
-    // An error is always followed by `close`; a client that resets its connection is nothing to report.
+    // An error is always followed by `close`, and a connection reset by the client is not worth reporting.
     socket.on('error', () => undefined)
     socket.on('close', () => this.#onClose())
   }
 
-  /** Made when somebody asks: most connections never wait. */
+  /** Created on demand, because most connections never have a waiting request. */
   get signal(): AbortSignal {
     this.#abort ??= new AbortController()
     if (this.#state === 'closed' || this.#socket.readableEnded) this.#abort.abort()
     return this.#abort.signal
   }
 
-  /** Not as long as another request is to be answered: it might be an earlier one, which takes minutes, and nobody holds files for that. */
+  /**
+   * Whether a response may use sendfile. Not while another request is in flight: it might be an earlier one that takes
+   * minutes, and files must not be held that long.
+   */
   get takesFiles(): boolean {
     return this.#inFlight <= 1 && this.#host.sendsFiles() && descriptorOf(this.#socket) !== null
   }
@@ -234,11 +256,11 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return this.#host.answers
   }
 
-  /** Looks at the clock: gives up frames that take too long, and closes what nobody uses. */
+  /** Enforces the timeouts: closes connections that are too slow or idle, or whose credentials have ended. */
   sweep(nowMs: number): void {
     const isStuck = this.#sweepAnswers(nowMs)
     if (this.#state !== 'open') return
-    // What came while this process stood still is read first.
+    // Defer the check, so that bytes that arrived while this process was stalled are read first.
     if (this.#standsStill(nowMs)) setImmediate(() => this.#endStalled())
     const { idleMsMax, loginMsMax } = this.#host.limits
     const isLate = this.isGuest && nowMs - this.#beganMs >= loginMsMax
@@ -251,8 +273,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /**
-   * Files that an answer has had for long enough are given back if there is memory for the rest of it. Returns whether the client is to
-   * go: it takes nothing, and others need what it holds. It will ask again, as Kafka's clients do.
+   * Releases the files of a sendfile response that has held them too long, if its rest fits into memory. Returns
+   * whether to disconnect the client, because it reads nothing and others need the memory or files that it holds. Kafka
+   * clients retry after that.
    */
   #sweepAnswers(nowMs: number): boolean {
     const { answers, limits } = this.#host
@@ -266,7 +289,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return isStill && !hasRoom
   }
 
-  /** Begins nothing more, and closes when what is in flight is answered. Waits for new records end at once. */
+  /**
+   * Starts no more requests, and closes once those in flight have their responses. Fetches that wait for records end at
+   * once.
+   */
   drain(): void {
     if (this.#state !== 'open') return
     this.#state = 'draining'
@@ -287,7 +313,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return this.#inFlight > 0 && !this.#isSending
   }
 
-  /** Sends nothing more. Requests that the client sends until it notices are carried out without a response. */
+  /** Half-closes the connection. Requests that the client sends before it notices are executed without a response. */
   endOutput(): void {
     this.#outbox.flush()
     this.#socket.end()
@@ -297,7 +323,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#socket.destroy()
   }
 
-  /** Where the next bytes had best be put; null for anywhere. */
+  /** The buffer into which the next bytes should be read. Null if any buffer will do. */
   room(): Buffer | null {
     if (this.#state !== 'open') return null
     const room = this.#frames.room?.() ?? null
@@ -305,12 +331,12 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return room
   }
 
-  /** Whether its client has yet to say who it is. */
+  /** Whether the client still has to authenticate. */
   get isGuest(): boolean {
     return this.#host.service.isGuest?.(this) ?? false
   }
 
-  // In.
+  // Receiving requests.
 
   #onData(chunk: Buffer): void {
     if (this.#state !== 'open' || this.#hasEnded) return
@@ -326,7 +352,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#chargeReserve()
   }
 
-  /** Half a request costs its client what it keeps of our memory, not only what it has sent. */
+  /** Charges a partial request for the memory allocated to it, not only for the bytes received. */
   #chargeReserve(): void {
     const { reservedBytes = 0 } = this.#frames
     const more = reservedBytes - this.#reservedBytes
@@ -335,7 +361,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     else if (more < 0) this.#host.budget.release(-more)
   }
 
-  /** Begins what has arrived, as far as the bounds allow, and reads on where they do. */
+  /** Starts the requests that have arrived, as far as the limits allow, and then pauses or resumes reading. */
   #work(): void {
     if (this.#state !== 'open' || this.#resting || this.#isQuiet) return
     const untilMs = this.#host.clock.monotonicMs() + workMsMax
@@ -355,7 +381,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     else this.#setPaused('no')
   }
 
-  /** Others have their turn of the event loop before this connection's next request is begun. */
+  /** Yields to the event loop before this connection's next request starts. */
   #rest(): void {
     this.#resting = true
     this.#setPaused('own')
@@ -380,7 +406,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return this.#heldAnswerBytes < this.#host.limits.heldAnswerBytesMax
   }
 
-  /** Whether there was a whole frame and room to begin it. */
+  /** Starts the next request. Returns false if no frame is complete, or a limit is reached. */
   #beginNext(): boolean {
     this.#parked ??= this.#takeFrame()
     if (this.#parked === null) return false
@@ -394,7 +420,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return true
   }
 
-  /** What was read of no request is not held any more: it is the client's no longer. */
+  /**
+   * Takes the next complete frame. If there is none, releases from the budget any bytes that the framing has discarded.
+   */
   #takeFrame(): Taken<F> | null {
     const frame = this.#frames.next()
     const bytes = this.#arrivedBytes - this.#frames.pendingBytes
@@ -425,7 +453,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     if (size === 'held') this.#discharge(pending, frameBytes)
   }
 
-  /** Whoever holds the request has counted what it keeps of it: others are not kept from sending theirs for minutes. */
+  /**
+   * Releases a `held` request's bytes from the budget, so that it does not block other clients for minutes. The
+   * component that holds the request accounts for what it keeps.
+   */
   #discharge(pending: Pending, bytes: number): void {
     pending.bytes -= bytes
     this.#inFlightBytes -= bytes
@@ -433,7 +464,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#host.budget.leaveLane(this)
   }
 
-  // Out.
+  // Sending responses.
 
   #settle(pending: Pending, answer: SentAnswer | null): void {
     this.#account(pending)
@@ -450,7 +481,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     else this.#closeWhenAnswered()
   }
 
-  /** Answers to later requests have nothing to stand behind. */
+  /** Responses must be in order, so those of all later requests are dropped too. */
   #settleFailed(pending: Pending, error: unknown): void {
     this.#account(pending)
     if (this.#state === 'closed') return
@@ -458,7 +489,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#fail(error)
   }
 
-  /** Forgets the requests from a place on, and gives back what their answers hold. */
+  /** Drops the pending requests from index `place` on, and releases their responses. */
   #dropFrom(place: number): void {
     for (const pending of this.#pending.splice(place)) {
       if (pending === null) continue
@@ -477,7 +508,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#host.budget.leaveLane(this)
   }
 
-  /** Writes the answers whose turn it is. */
+  /** Writes the finished responses at the head of the queue. */
   #writeAnswers(): void {
     while (this.#firstPending < this.#pending.length && !this.#isSending) {
       const pending = this.#pending[this.#firstPending] as Pending
@@ -498,7 +529,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #write(answer: SentAnswer): void {
     this.#heldAnswerBytes -= answer.length
     this.#lastActivityMs = this.#host.clock.monotonicMs()
-    // Who asked for no answer may still have to be quiet for a while.
+    // An empty response belongs to a request that expects none, and exists only to throttle the client.
     if (answer.chunks.length === 0 || this.#socket.writableEnded) {
       giveBack(answer, answer.chunks.length === 0)
       return
@@ -522,7 +553,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#fromFiles = null
     this.#isSending = false
     giveBack(answer, isSent)
-    // Nothing can follow half an answer.
+    // The connection is unusable after a partly sent response.
     if (!isSent) this.#socket.destroy()
     if (this.#state === 'closed') return
     this.#writeAnswers()
@@ -535,28 +566,30 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#work()
   }
 
-  // Pauses.
+  // Backpressure.
 
-  /** For the budget: part of a request is here, and it is up to the client to send the rest. */
+  /** Called by the budget. True if part of a request has arrived and the client has yet to send the rest. */
   get isFrameArriving(): boolean {
     const isAmidst = this.#arrivedBytes > 0 || this.#frames.missingBytes > 0
     return isAmidst && this.#parked === null && this.#paused !== 'own'
   }
 
-  /** For the budget: there is room. */
+  /** Called by the budget when memory is available again. */
   onRoom(): boolean {
     this.#work()
     return this.#state === 'open' && this.#paused === 'no'
   }
 
-  /** For the budget: everybody waits for this connection's request, which should be here by now. */
+  /**
+   * Called by the budget when this connection has exceeded it for too long, while all others waited for its request.
+   */
   onLaneOver(): void {
     if (this.isFrameArriving) this.#refuse({ kind: 'too slow', why: 'memory is short and its request did not arrive' })
   }
 
   /**
-   * Time in which we did not read is not held against the client, unless it shares the blame: a half request in memory is
-   * what keeps everybody waiting for the budget.
+   * Time in an `own` pause does not count against the client's frame timeout. Time in a `budget` pause does, because
+   * partial requests are what exhausts the budget.
    */
   #setPaused(paused: 'no' | 'own' | 'budget'): void {
     const before = this.#paused
@@ -573,7 +606,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     }
   }
 
-  /** Why the frame that is arriving is given up; null when it is not. */
+  /** Returns why the arriving frame has timed out, or null if it has not. */
   #frameLate(nowMs: number): string | null {
     const { firstRequestMsMax, frameStallMsMax, frameBytesPerSecondMin } = this.#host.limits
     const ageMs = nowMs - this.#frameBeganMs
@@ -590,9 +623,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return isWaiting && nowMs - this.#lastArrivalMs >= stallMsMax
   }
 
-  // The end.
+  // Closing.
 
-  /** Nothing more comes. */
+  /** The client has closed its side. */
   #onEnd(): void {
     this.#abort?.abort()
     if (this.#host.answersAfterEnd) this.#endInput()
@@ -617,7 +650,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#refuse(isMisdeed ? { kind, why: error.message } : null)
   }
 
-  /** Reads no more, lets the answers to earlier requests out, and closes. */
+  /** Stops reading, sends the responses to earlier requests, and closes. */
   #refuse(misdeed: Misdeed | null): void {
     if (this.#state === 'closed') return
     this.#misdeed ??= misdeed
@@ -630,7 +663,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   #closeWhenAnswered(): void {
-    // What is left waits for new records only, or for nobody: such waits end.
+    // If only fetches are still in flight, or nothing is, abort their wait for new records.
     if (this.#inFlight === this.#inFlightBySize.large) this.#abort?.abort()
     if (this.#pending.length > this.#firstPending || this.#isSending) return
     this.#outbox.flush()
@@ -651,7 +684,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 }
 
-/** Asked with each frame: a client may send more once it has authenticated. */
+/**
+ * Frame size limits that are evaluated for each frame, because a client may send larger ones once it has authenticated.
+ */
 class LimitsByLogin implements FrameLimits {
   readonly #client: { readonly isGuest: boolean }
   readonly #limits: ConnectionLimits

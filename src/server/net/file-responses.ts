@@ -1,13 +1,14 @@
 /**
- * Answers with records that lie in files, on their way to the client's socket.
+ * Sends a response whose records are in files, with sendfile.
  *
- * What Node has queued for the socket goes first, and nobody else writes until the answer is through. The kernel takes each stretch out of its file as
- * far as there is room; then a short piece goes through Node, which waits for the client as it always does, and the kernel goes on from there.
- * So nothing is lost where it takes no more for another reason: the next piece tells.
+ * Data that Node has queued for the socket goes first, and nothing else is written until the response is complete. The
+ * kernel sends each file range until the socket is full. A short piece then goes through Node, which waits for the
+ * client as usual, and sendfile resumes after it. If sendfile stopped for another reason, that piece reveals the error.
  *
- * A client that does not take its answer in time would keep files that were deleted on the disk, and their descriptors. Then what is left of the answer
- * is read into memory, where answers of all others lie, too, and the files are given back. That memory goes back to the system as soon as the kernel has
- * taken the answer or the client is gone: the collector would be a minute late.
+ * A client that reads too slowly would keep deleted files on disk and their descriptors open. So after a timeout, the
+ * rest of the response is read into memory, charged to the shared response budget, and the files are released. That
+ * memory is freed as soon as the response is sent or the client disconnects, because the garbage collector would take a
+ * minute longer.
  */
 import type { Socket } from 'node:net'
 import { freeMemory } from '../../base/buffer-pool.ts'
@@ -15,38 +16,44 @@ import type { AnswerMemory } from '../../broker/records/fetch-read.ts'
 import { written } from '../../platform/sockets/large-writes.ts'
 import type { RecordsInFile, SentRope } from '../../wire/records-in-file.ts'
 
-/** Sent through Node each time the socket is full. */
+/** The size of the piece that is sent through Node each time the socket is full. */
 const pieceBytes = 32 * 1024
-/** What lies between stretches is copied to go with them; more, which is records out of memory, goes through Node. */
+/**
+ * Up to this many bytes between two file ranges are copied and sent with the next range. More than that is records from
+ * memory, and goes through Node.
+ */
 const headBytesMax = 16 * 1024
 
 const nothing = Buffer.alloc(0)
 
-/** The number is another's once the socket is closed. Node does not document where it is; null where it is not there. */
+/**
+ * Returns the socket's file descriptor, which is invalid once the socket closes because its number is reused. Node does
+ * not document this field, so the result is null if it is missing.
+ */
 export function descriptorOf(socket: Socket): number | null {
   const { fd } = (socket as unknown as { readonly _handle: { readonly fd?: unknown } | null })._handle ?? {}
   return typeof fd === 'number' && fd >= 0 && !socket.destroyed ? fd : null
 }
 
-/** What is left of a stretch. */
+/** The unsent rest of a file range. */
 type Rest = Pick<RecordsInFile['place'], 'file' | 'position' | 'length' | 'failed'>
 
 export class FileAnswer {
   readonly #socket: Socket
   readonly #memory: Pick<AnswerMemory, 'charge' | 'release'>
   readonly #moved: () => void
-  /** What Node and the kernel have not been given yet, in order. */
+  /** The parts that have not been passed to Node or the kernel yet, in order. */
   readonly #left: (Buffer | Rest)[]
   readonly #files: ReadonlySet<Rest['file']>
-  /** What was read of the files for a client who is late. */
+  /** Buffers that were read from the files for a slow client. */
   readonly #broughtIn: Buffer[] = []
   #chargedBytes = 0
-  /** What Node was given last. */
+  /** The last write passed to Node. */
   #writing = Promise.resolve()
   #isLate = false
   readonly #late = Promise.withResolvers<void>()
 
-  /** `moved` is called whenever the client has taken something. */
+  /** `moved` is called whenever the client has read some data. */
   constructor(
     socket: Socket,
     { chunks, inFiles = [] }: SentRope,
@@ -66,13 +73,13 @@ export class FileAnswer {
     this.#files = new Set(inFiles.map(({ records }) => records.place.file))
   }
 
-  /** Of what has not been sent; 0 once it is on its way into memory. */
+  /** The unsent bytes that are still in files. 0 after `hurry`. */
   get bytesInFiles(): number {
     if (this.#isLate) return 0
     return this.#left.reduce((sum, part) => (Buffer.isBuffer(part) ? sum : sum + part.length), 0)
   }
 
-  /** Resolves to whether the kernel has taken all of it; then nobody looks at its bytes any more, and in the other case neither. */
+  /** Resolves to whether the kernel accepted the whole response. In either case its buffers are no longer in use. */
   async send(): Promise<boolean> {
     try {
       while (this.#left.length > 0) {
@@ -84,13 +91,16 @@ export class FileAnswer {
     } catch {
       return false
     } finally {
-      // Not before: until then Node may look at it.
+      // Free the buffers only after the last write, since Node may read them until then.
       const free = () => this.#free()
       this.#writing.then(free, free)
     }
   }
 
-  /** It has had its files for long enough. The memory that it needs for the rest counts at once. */
+  /**
+   * Switches the rest of the response from files to memory, after the files were held too long. The memory is charged
+   * at once.
+   */
   hurry(): void {
     if (this.#isLate) return
     this.#chargedBytes = this.bytesInFiles
@@ -99,7 +109,7 @@ export class FileAnswer {
     this.#late.resolve()
   }
 
-  /** Sends what comes before the next stretch, and as much of that as the client takes. */
+  /** Sends the bytes before the next file range, and as much of that range as the socket accepts. */
   async #step(): Promise<void> {
     const next = this.#left.findIndex(part => !Buffer.isBuffer(part))
     const chunks = this.#left.splice(0, next < 0 ? this.#left.length : next) as Buffer[]
@@ -123,7 +133,7 @@ export class FileAnswer {
     if (sent < head.length + length) await this.#write([head.subarray(sent), piece])
   }
 
-  /** Resolves when the kernel has taken it, and all that was written before; who is late does not wait for that. */
+  /** Resolves when the kernel has accepted `chunks` and all earlier writes, or as soon as `hurry` is called. */
   async #write(chunks: readonly Buffer[]): Promise<void> {
     this.#writing = written(this.#socket, chunks)
     await Promise.race([this.#writing, this.#late.promise])

@@ -1,6 +1,7 @@
 /**
- * Listens on one port, on every address of its host: `localhost` is 127.0.0.1 and ::1, because clients resolve it to
- * either. Accepts connections within the bounds, looks after them once a second, and closes them when the node stops.
+ * Listens on one port, on every address of its host: `localhost` is both 127.0.0.1 and ::1, because clients may resolve
+ * it to either. It accepts connections within the limits, checks their timeouts once a second, and closes them when the
+ * node stops.
  */
 import * as net from 'node:net'
 import type { Rope } from '../../base/rope.ts'
@@ -26,11 +27,11 @@ import { AnswerBudget } from './response-budget.ts'
 import { Sweeper } from './sweeper.ts'
 import { type Guest, Guests } from './unauthenticated.ts'
 
-/** Left alone at a time, of one address. The next ones are closed at once. */
+/** The most throttled connections that are held open for one address. Further ones are closed at once. */
 const heldMax = 100
 const turnedAway = (why: string) => `rejected a connection: ${why}`
 const beyondQuota = 'its address exceeds its quota connection_creation_rate'
-/** After a minute TCP asks a silent peer whether it is still there. */
+/** TCP keepalive probes start after a minute of silence. */
 const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 }
 
 const unservedMax = 100
@@ -38,53 +39,56 @@ const unservedMax = 100
 export interface ListenerOptions<F extends Frame = Rope> {
   readonly name: string
   readonly host: string
-  /** 0 for a free one. */
+  /** 0 selects any free port. */
   readonly port: number
-  /** The option that the port comes from, for the text of an error. */
+  /** The name of the option that set the port, for error messages. */
   readonly portOption: string
   readonly advertise: Address | null
-  /** Another one of the same protocol, whose bounds hold for both together. */
+  /** Another listener of the same protocol, whose limits this one shares. */
   readonly beside?: Listener<F> | null
   /**
-   * Clients are let in by `admit` only. Until then nobody listens on a port that was asked for, as with Kafka: there are clients that
-   * take a connection which opens and closes for the end of a broker, and tools that take an open port for one that serves. Who
-   * finds a free port keeps it, and turns away whoever comes too early.
+   * If true, clients are served only after `admit`. Until then a configured port stays closed, as in Kafka. Some
+   * clients treat a connection that opens and closes as a broker failure, and some tools treat an open port as a ready
+   * broker. With port 0, the listener keeps the port that it got, and rejects early connections.
    */
   readonly opensLater?: boolean
-  /** Null: in clear text. */
+  /** Null for plaintext. */
   readonly tls?: TlsDoor | null
   readonly service: Service<F>
   readonly framing: (limits: FrameLimits) => Framing<F>
-  /** Whether who has said that nothing more comes is answered what he asked before. */
+  /** Whether a client that has half-closed its connection still gets responses to its earlier requests. */
   readonly answersAfterEnd?: boolean
-  /** Whether records may go to clients out of their files, where there is no TLS. */
+  /** Whether records may be sent with sendfile. Ignored with TLS. */
   readonly sendsFiles?: () => boolean
   readonly limits: ConnectionLimits
-  /** For requests, and half as much again for records in answers. */
+  /** The memory budget for requests. Records in responses get a separate budget of half this size. */
   readonly requestBudgetBytesMax: number
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
   /** `max.connection.creation.rate` */
   readonly arrivalsPerSecondMax?: number
-  /** In place of the three above, where they change while it listens. Connections that are open stay. */
+  /**
+   * Replaces the three limits above with values that can change at runtime. Open connections are not affected by a
+   * change.
+   */
   readonly currentQuotas?: () => ConnectionQuotas
-  /** Whether who comes now has to log in. */
+  /** Whether new clients currently have to authenticate. */
   readonly asksLogin?: () => boolean
-  /** For how long a new connection from an address is left alone, to be closed then; 0: it may come in. */
+  /** How long to hold a new connection from this address unserved before closing it, as a throttle. 0 admits it. */
   readonly holdMs?: (address: string) => number
   readonly clock: Clock
   readonly log: Logger
-  /** One for all doors; of its own when left out. */
+  /** The log shared by all listeners. If omitted, the listener creates its own. */
   readonly loginLog?: LoginLog
-  /** What a request failed with that is not the client's doing. */
+  /** Reports a request failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
 
-/** A listener's limits, for clients that come by another port. */
+/** A listener's limits, for use by clients of another port. */
 export interface SharedLimits {
   readonly requests: RequestBudget
   readonly responses: AnswerBudget
-  /** Counts a connection until `leave`, or says which limit it would exceed. */
+  /** Counts a connection until `leave` and returns null, or returns the limit that it would exceed. */
   enter(address: string): string | null
   leave(address: string): void
 }
@@ -97,17 +101,19 @@ export class Listener<F extends Frame = Rope> {
   readonly #budget: RequestBudget
   readonly #answers: AnswerBudget
   readonly #host: ConnectionHost<F>
-  /** Only a framing that copies what it keeps may be given memory that others are given, too. */
+  /** Whether to use the shared read buffer. That is safe only with a framing that copies the bytes that it keeps. */
   readonly #sharesReads: boolean
-  /** With the address that each came from: a socket that has closed does not say it any more. */
+  /** Maps each connection to its remote address, which a closed socket no longer reports. */
   readonly #connections = new Map<Connection<F>, string>()
-  /** Amid their TLS handshake, or left alone until they are closed. */
+  /** Sockets that are in their TLS handshake, or are being held before they are closed. */
   readonly #greeting = new Set<net.Socket>()
   readonly #crowd: Crowd
   readonly #guests: Guests
   readonly #arrivals: Arrivals
   readonly #backlog = new Backlog()
-  /** For how long who has just passed the gate is left alone: Node hands him over in the same breath. */
+  /**
+   * The hold time for the connection that has just passed the accept filter. Node passes it to `#accept` synchronously.
+   */
   #holdMs = 0
   #servers: readonly net.Server[] = []
   #port = 0
@@ -151,16 +157,16 @@ export class Listener<F extends Frame = Rope> {
     }
   }
 
-  /** Throws `LISTEN` when the address cannot be had. */
+  /** Throws `LISTEN` if the address cannot be bound. */
   static async open<F extends Frame>(options: ListenerOptions<F>): Promise<Listener<F>> {
     const listener = new Listener(options)
     await listener.#listen(options.port)
-    // That it can be had is seen before others are told of it.
+    // The port was bound only to check that it is available, before it is advertised.
     if (!listener.#admits && options.port !== 0) await listener.#unlisten()
     return listener
   }
 
-  /** From here on clients are served. Throws `LISTEN` when somebody has taken the port meanwhile. */
+  /** Starts serving clients. Throws `LISTEN` if another process has taken the port meanwhile. */
   async admit(): Promise<void> {
     this.#admits = true
     if (this.#servers.length === 0) await this.#listen(this.#port)
@@ -170,7 +176,7 @@ export class Listener<F extends Frame = Rope> {
     return this.#port
   }
 
-  /** The addresses listened on; none while it is closed. */
+  /** The bound addresses. Empty while the port is closed. */
   get addresses(): readonly Address[] {
     return this.#servers.map(server => {
       const { address, port } = server.address() as net.AddressInfo
@@ -182,12 +188,12 @@ export class Listener<F extends Frame = Rope> {
     return this.#connections.size
   }
 
-  /** Bytes of requests that are arriving or in flight, of all connections. */
+  /** Bytes of requests that are arriving or in flight, over all connections. */
   get requestBytes(): number {
     return this.#budget.usedBytes
   }
 
-  /** Bytes of records that were read for clients and that they have not taken, of all connections. */
+  /** Bytes of records that were read for clients and not yet sent, over all connections. */
   get answerBytes(): number {
     return this.#answers.usedBytes
   }
@@ -206,17 +212,23 @@ export class Listener<F extends Frame = Rope> {
     return { requests: this.#budget, responses: this.#answers, enter, leave: address => this.#crowd.leave(address) }
   }
 
-  /** Closes every connection, whatever is under way there; new ones are accepted as before. */
+  /** Closes every connection, even with requests in flight. New connections are still accepted. */
   dropConnections(): void {
     for (const connection of this.#connections.keys()) connection.destroy()
   }
 
-  /** Logins may have ended: those connections go now, not at the next look at all of them. */
+  /**
+   * Called when credentials may have become invalid. The affected connections are closed now, instead of at the next
+   * periodic check.
+   */
   endLogins(): void {
     this.#sweeper.soon()
   }
 
-  /** Before `close`: parts with the clients that would lose records to it. They must not be able to connect again. */
+  /**
+   * Call before `close`. Gracefully disconnects the clients that would drop records if a request failed. The port is
+   * closed first, so that they cannot reconnect.
+   */
   async part(mayDropRecords: (connection: Connection<F>) => boolean): Promise<void> {
     const connections = [...this.#connections.keys()].filter(mayDropRecords)
     if (connections.length === 0) return
@@ -224,7 +236,7 @@ export class Listener<F extends Frame = Rope> {
     await part(connections, this.#options.clock)
   }
 
-  /** Accepts nobody any more, gives what is in flight `graceMs` to be answered, and closes every connection. */
+  /** Stops accepting, gives requests in flight `graceMs` to finish, and closes every connection. */
   async close(graceMs: number): Promise<void> {
     const closed = this.#unlisten()
     const emptied = new Promise<void>(resolve => {
@@ -274,7 +286,7 @@ export class Listener<F extends Frame = Rope> {
     return true
   }
 
-  /** What somebody has set for connections of his. */
+  /** Checks the configured connection limits and the address's quota. Returns the reason for a rejection, or null. */
   #boundAt(address: string): string | null {
     const bound = this.#crowd.boundAt(address)
     if (bound !== null) return bound
@@ -283,7 +295,7 @@ export class Listener<F extends Frame = Rope> {
   }
 
   #accept(accepted: net.Socket): void {
-    // The client may be gone before it was accepted.
+    // The client may have disconnected before it was accepted.
     if (accepted.remoteAddress === undefined) return void accepted.destroy()
     const address = plainHost(accepted.remoteAddress)
     this.#crowd.enter(address)
@@ -292,7 +304,7 @@ export class Listener<F extends Frame = Rope> {
     else this.#open(accepted, address, null)
   }
 
-  /** Not closed at once, so that a client that tries again and again does it more slowly. */
+  /** Holds a throttled connection before closing it, which slows down a client that keeps reconnecting. */
   #hold(accepted: net.Socket, address: string, forMs: number): void {
     const guest = this.#receiveSocket(accepted, address)
     const timer = this.#options.clock.setTimer(forMs, guest.destroy)
@@ -329,7 +341,7 @@ export class Listener<F extends Frame = Rope> {
     this.#sweeper.start()
   }
 
-  /** One that is no connection yet. */
+  /** Counts a socket that has no `Connection` yet as unauthenticated. */
   #receiveSocket(accepted: net.Socket, address: string): Guest {
     const guest: Guest = { isGuest: true, destroy: () => accepted.destroy() }
     this.#greeting.add(accepted)
@@ -360,7 +372,7 @@ export class Listener<F extends Frame = Rope> {
     this.#log.warn(isOwnLine ? why : kind, { client: addressText(remote) }, `closed a connection: ${why}`)
   }
 
-  /** Out of descriptors, most likely; the kernel keeps the connection waiting until there is one. */
+  /** The likely cause is a lack of file descriptors. The kernel keeps the connection queued until one is free. */
   #acceptFailed(error: Error): void {
     this.#log.error('accept', { cause: error.message }, 'a connection could not be accepted')
   }

@@ -1,8 +1,9 @@
 /**
- * Responses on their way into one socket. All that become ready in one callback of the event loop share one system call.
+ * Batches the responses for one socket. All that become ready in one event loop callback share one system call.
  *
- * A socket nearly always takes them at once. They are then written to its descriptor directly, because Node's stream costs as much again as
- * the system call. Whatever the kernel does not take, and everything inside TLS, goes through the stream, which keeps the order and reports errors.
+ * The socket nearly always accepts them at once, so they are written directly to its descriptor. Node's stream would
+ * cost as much again as the system call. Bytes that the kernel does not accept, and all TLS traffic, go through the
+ * stream, which keeps the order and reports errors.
  */
 import { writeSync, writevSync } from 'node:fs'
 import type { Socket } from 'node:net'
@@ -14,7 +15,9 @@ export interface Outgoing {
   readonly length: number
 }
 
-/** More is written at once, so that a client that does not read is noticed before more requests begin. */
+/**
+ * At this size the batch is flushed at once, so that a client that does not read is noticed before more requests start.
+ */
 const heldBytesMax = 64 * 1024
 
 let due: { flush(): void }[] = []
@@ -28,12 +31,15 @@ function flushDue(): void {
 export class Outbox<T extends Outgoing> {
   readonly #socket: Socket
   readonly #done: (response: T, isSent: boolean) => void
-  /** Read once: a handle keeps its descriptor until the socket is destroyed. Null where only the stream may write. */
+  /**
+   * Read once, since a handle keeps its descriptor until the socket is destroyed. Null if all writes must go through
+   * the stream.
+   */
   readonly #descriptor: number | null
   #held: T[] = []
   #heldBytes = 0
 
-  /** `done` is called once for each response: when the kernel has its bytes, or never will. */
+  /** `done` is called once for each response, when the kernel has accepted its bytes or the write has failed. */
   constructor(socket: Socket, done: (response: T, isSent: boolean) => void) {
     this.#socket = socket
     this.#done = done
@@ -47,7 +53,7 @@ export class Outbox<T extends Outgoing> {
     if (this.#heldBytes >= heldBytesMax) this.flush()
   }
 
-  /** To be called before anybody else writes to the socket, or ends it. */
+  /** Must be called before any other code writes to the socket or ends it. */
   flush(): void {
     const held = this.#held
     if (held.length === 0) return
@@ -60,7 +66,7 @@ export class Outbox<T extends Outgoing> {
     else for (const response of held) this.#done(response, true)
   }
 
-  /** Returns how many bytes the kernel took. */
+  /** Returns how many bytes the kernel accepted. */
   #writeDirectly(chunks: readonly Buffer[]): number {
     const socket = this.#socket
     if (this.#descriptor === null || !socket.writable || socket.writableLength > 0) return 0
@@ -69,7 +75,7 @@ export class Outbox<T extends Outgoing> {
         ? writeSync(this.#descriptor, chunks[0] as Buffer)
         : writevSync(this.#descriptor, chunks)
     } catch {
-      // The socket is full, or broken. The stream meets the same, and knows what to do.
+      // The socket is full or broken. The stream will hit the same condition and handle it.
       return 0
     }
   }

@@ -1,12 +1,13 @@
 /**
- * Ends the connections of clients that drop the records of a failed request, before a node stops (decision 73). A request may always cross the
- * close on the wire. So the node only stops sending, and still carries out what arrives until the client has closed its side too.
+ * Before a node stops, gracefully disconnects the clients that drop the records of a failed request (decision 73). A
+ * request can always cross the close on the wire. So the node only half-closes the connection, and still executes
+ * arriving requests until the client has closed its side too.
  */
 import { type Clock, sleep } from '../../io/clock.ts'
 
 export interface Parting {
   readonly isOpen: boolean
-  /** Milliseconds without a request; 0 while one is arriving, in flight or being answered. */
+  /** Milliseconds without a request. 0 while one is arriving, in flight or being responded to. */
   readonly idleMs: number
   readonly hasRequestInFlight: boolean
   endOutput(): void
@@ -15,7 +16,10 @@ export interface Parting {
 const checkMs = 5
 /** A client that has been idle for this long is probably not encoding a request. */
 const idleMsMin = 20
-/** After that a client counts as one that never pauses. It is safest while it waits for a response, though it then sends that request twice. */
+/**
+ * A client that has not been idle by this time is assumed never to pause. The safest moment to close it is while it
+ * waits for a response, although it then resends that request.
+ */
 const pauseMsMax = 1000
 const partingMsMax = 2000
 

@@ -1,26 +1,31 @@
 /**
- * One bound on the memory of requests for all connections together: bytes count from their arrival until their request is
- * answered. Nothing is reserved by a length that somebody declares.
+ * One memory budget for the requests of all connections. Bytes count from their arrival until their request has its
+ * response. Nothing is reserved based on a length that a client declares.
  *
- * At the bound connections stop reading, and go on as requests are answered: first those that have half a request here,
- * then those that have nothing, each in the order in which they stopped. Because all that is counted may be halves, one of
- * the former may go on regardless: it has the lane until a request of its own is answered, so that one larger than the
- * whole budget is admitted, alone. Whoever takes too long in the lane is told so and gives way.
+ * At the limit, connections stop reading, and resume as requests complete. Those with a partial request resume first,
+ * then the others, each in the order in which they stopped.
+ *
+ * The budget could be filled entirely by partial requests. So one such connection at a time may exceed it: it holds the
+ * *lane* until one of its requests completes. This also admits a request that is larger than the whole budget. A
+ * connection that holds the lane too long is notified and loses it.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
-/** What a socket gives at a time; as many connections go on as have room for that. */
+/** The size of one socket read. One connection is resumed for each such chunk of free budget. */
 const chunkBytes = 64 * 1024
 const laneMsMax = 2_000
-/** One that was let on may have nothing to send: the others are not left waiting for it. */
+/** Waiting connections are retried at this interval, because a resumed connection may have nothing to send. */
 const retryMs = 50
 
 export interface BudgetMember {
-  /** Whether a part of a request is held, and the rest of it would let it be answered. */
+  /** Whether the member holds a partial request that needs only its remaining bytes to proceed. */
   readonly isFrameArriving: boolean
-  /** There is room. Returns whether the member reads on; one that cannot for another reason uses no room up. */
+  /**
+   * Called when memory is available. Returns whether the member resumed reading. One that stays paused for another
+   * reason does not use up a slot.
+   */
   onRoom(): boolean
-  /** The member was in the lane for too long. */
+  /** Called when the member has held the lane (the right to exceed the budget) for too long. */
   onLaneOver(): void
 }
 
@@ -46,7 +51,7 @@ export class RequestBudget {
     return this.#waitingHalfway.size + this.#waitingEmpty.size
   }
 
-  /** Counts bytes that have arrived. They are there: this never refuses, `admits` says whether to read more. */
+  /** Counts bytes that have already arrived, so it never refuses. `admits` says whether to read more. */
   charge(bytes: number): void {
     this.#used += bytes
   }
@@ -56,7 +61,7 @@ export class RequestBudget {
     this.#wake()
   }
 
-  /** Whether the member may read more now. If not, `onRoom` is called, once, when it may. */
+  /** Whether the member may read more now. If not, its `onRoom` is called once when it may. */
   admits(member: BudgetMember): boolean {
     if (this.#used < this.bytesMax || this.#lane?.member === member) return true
     if (this.#lane === null && member.isFrameArriving) {
@@ -69,14 +74,14 @@ export class RequestBudget {
     return false
   }
 
-  /** A request of the member's was answered. */
+  /** Called when one of the member's requests has completed. */
   leaveLane(member: BudgetMember): void {
     if (this.#lane?.member !== member) return
     this.#emptyLane()
     this.#wake()
   }
 
-  /** The member is gone and waits no longer. */
+  /** Removes a member that has disconnected. */
   forget(member: BudgetMember): void {
     this.#waitingHalfway.delete(member)
     this.#waitingEmpty.delete(member)
@@ -96,7 +101,10 @@ export class RequestBudget {
     this.#lane = null
   }
 
-  /** Lets on as many as there is room for; without room one that is halfway, if nobody is in the lane. */
+  /**
+   * Resumes as many members as the free budget allows. If there is none and the lane is free, one member with a partial
+   * request gets the lane.
+   */
   #wake(): void {
     if (this.waitingMembers === 0) return
     let places = Math.ceil((this.bytesMax - this.#used) / chunkBytes)

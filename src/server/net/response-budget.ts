@@ -1,18 +1,21 @@
 /**
- * One bound on the memory of records on their way to clients, for all connections together: bytes count from before they are read until the
- * kernel has taken them.
+ * One memory budget for the records in the responses of all connections. Bytes count from before they are read until
+ * the kernel has accepted them.
  *
- * Nobody waits for it. An answer may have a part of what is left, so that there is always some for the next one, and one batch in any case: many
- * clients that read nothing leave little for each other, and those who read go on in smaller steps. Beyond the bound there is no more than
- * `answerBytesMin` or one batch for each connection.
+ * No request waits for this budget. A response may use a fraction of the free budget, so some always remains for the
+ * next, and may always include one batch. If many clients read nothing, responses get smaller, but clients that do read
+ * keep making progress. The budget is exceeded by at most `answerBytesMin` or one batch per connection.
  */
 import type { AnswerMemory } from '../../broker/records/fetch-read.ts'
 
-/** A socket mostly takes that much at once: then it is held for no time. */
+/** The minimum allowance of a response. A socket usually accepts this much at once, so the memory is not held. */
 export const answerBytesMin = 64 * 1024
-/** Of what is left, for one answer. */
+/** The fraction of the free budget that one response may use. */
 const answerPart = 1 / 4
-/** Less than that is left: who has memory and does not use it is to give it back. */
+/**
+ * With less than this fraction free, memory counts as short, and clients that do not read their responses are
+ * disconnected.
+ */
 const shortPart = 1 / 4
 
 export class AnswerBudget implements AnswerMemory {
@@ -35,7 +38,7 @@ export class AnswerBudget implements AnswerMemory {
     return !this.fits(0)
   }
 
-  /** Whether memory is not short with so much more, which somebody may hold for long. */
+  /** Whether `bytes` more, which a client may hold for a long time, fit without making memory short. */
   fits(bytes: number): boolean {
     return this.bytesMax - this.#used - bytes >= this.bytesMax * shortPart
   }

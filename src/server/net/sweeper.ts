@@ -1,8 +1,8 @@
-/** Looks after those who are connected: once a second, for as long as there is anybody, and sooner where somebody asks for it. */
+/** Runs a periodic check of all connections: once a second while there are any, and sooner on request. */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 const everyMs = 1_000
-/** Many may ask one after the other: everybody is looked at once for all of a moment. */
+/** The delay of an early check, so that a burst of calls to `soon` causes only one. */
 const soonMs = 20
 
 export class Sweeper {
@@ -12,13 +12,13 @@ export class Sweeper {
   #isSoon = false
   #isOver = false
 
-  /** `sweep` says whether anybody is left. */
+  /** `sweep` returns whether any connections remain. */
   constructor(clock: Clock, sweep: () => boolean) {
     this.#clock = clock
     this.#sweep = sweep
   }
 
-  /** Somebody is there. */
+  /** Starts the periodic check, unless it is already running. */
   start(): void {
     if (!this.#isOver) this.#timer ??= this.#later(everyMs)
   }

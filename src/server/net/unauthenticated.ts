@@ -1,27 +1,27 @@
 /**
- * Connections whose clients have yet to say who they are. Past a bound one of them is closed for each that comes: the oldest of the
- * address that has the most, so that who floods a port with logins that never end stands above all in his own way. From half of that on
- * those go that have dawdled for a second.
+ * Tracks unauthenticated connections. Above the limit, each new one evicts the oldest from the address that has the
+ * most. So a client that floods a port with unfinished authentications mainly harms itself. Above half the limit, only
+ * connections older than a second are evicted.
  */
 import { openFilesLimit } from '../../platform/open-files.ts'
 
 export interface Guest {
-  /** It may have logged in since it came. */
+  /** Whether it is still unauthenticated. It may have authenticated since it was added. */
   readonly isGuest: boolean
   destroy(): void
 }
 
-/** Longer than a login takes over any line, unless somebody types it. */
+/** Longer than an authentication takes over any network, unless a user types it. */
 const dawdledMs = 1_000
-/** For each that comes: to close thousands at once would hold up everybody. */
+/** The most evictions for each new connection. Closing thousands at once would stall all clients. */
 const closedMax = 2
 
-/** Each takes a descriptor, which files need, too. */
+/** Each connection takes a file descriptor, which the log's files need too. */
 const guestsMaxDefault = Math.min(5_000, Math.floor(openFilesLimit() / 4))
 
 export class Guests {
   readonly #guestsMax: number
-  /** With the time at which they came, in that order. */
+  /** For each address, its connections with their arrival times, oldest first. */
   readonly #byAddress = new Map<string, Map<Guest, number>>()
   #count = 0
 
@@ -29,7 +29,7 @@ export class Guests {
     this.#guestsMax = guestsMax
   }
 
-  /** Gives the address of those that had to go for this one; null when there was room. */
+  /** Adds a connection. Returns the address whose connections were evicted for it, or null if none were. */
   enter(guest: Guest, address: string, nowMs: number): string | null {
     const others = this.#byAddress.get(address)
     if (others === undefined) this.#byAddress.set(address, new Map([[guest, nowMs]]))

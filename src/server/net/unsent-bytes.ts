@@ -1,7 +1,13 @@
-/** What the kernel has not taken of all that was written to a socket, and for how long that has been the same. */
+/**
+ * Tracks the bytes written to a socket that the kernel has not accepted yet, and how long that count has been
+ * unchanged.
+ */
 import type { Socket } from 'node:net'
 
-/** Node does not document it, and asks it itself before it calls a socket idle. 0 where it is not there. */
+/**
+ * Reads an undocumented field, which Node itself checks before it reports a socket as idle. Returns 0 if the field is
+ * missing.
+ */
 function queuedBytes(socket: Socket): number {
   const { writeQueueSize } =
     (socket as unknown as { readonly _handle: { readonly writeQueueSize?: unknown } | null })._handle ?? {}
@@ -17,17 +23,19 @@ export class Untaken {
     this.#socket = socket
   }
 
-  /** As of the last look. */
+  /** The count as of the last call to `stillMs`. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** It took something that the queue does not tell of: what comes out of files goes by it, and leaves it as long as it was. */
+  /**
+   * Records progress that the write queue does not show. sendfile bypasses the queue and leaves its length unchanged.
+   */
   took(nowMs: number): void {
     this.#sinceMs = nowMs
   }
 
-  /** Looks again. 0 where there is nothing to take. */
+  /** Samples the queue, and returns how long its length has been unchanged. Returns 0 if it is empty. */
   stillMs(nowMs: number): number {
     const bytes = queuedBytes(this.#socket)
     if (bytes === 0 || bytes !== this.#bytes) this.#sinceMs = nowMs

@@ -1,9 +1,12 @@
-/** The requests of a listener that wait for jobs. Each wait ends when its client has gone, and all end when the node stops. */
+/**
+ * The requests of a listener that wait for queue jobs. A wait ends when its client disconnects, and all end when the
+ * node stops.
+ */
 export class Waits {
   readonly #open = new Map<AbortController, () => boolean>()
   #isStopped = false
 
-  /** The caller aborts it when the client has gone, and passes it to `end` when the request is over. */
+  /** The caller must abort the result when the client disconnects, and pass it to `end` when the request is over. */
   begin(isLoginValid = () => true): AbortController {
     const wait = new AbortController()
     if (this.#isStopped) wait.abort()

@@ -1,8 +1,8 @@
 /**
- * Requests to the other node's broker and their answers, many at a time over one connection (`io/network.ts`, `Calls`).
+ * Requests to another node's broker and their responses, multiplexed over one connection (`Calls` in `io/network.ts`).
  *
- * Bounds: who calls is refused while too much waits for an answer or for the kernel; who is called reads no further requests while
- * too many are under way, until their answers have gone out.
+ * Bounds: a call is refused while too many calls await a response or too many bytes are unsent. The receiver stops
+ * reading while too many requests are in flight, until their responses are sent.
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -18,10 +18,13 @@ import { ProtocolError } from '../../wire/protocol-error.ts'
 import { WireReader } from '../../wire/reader.ts'
 import type { PeerStream } from './stream.ts'
 
-/** Carries a request out. Null: it wants no answer. The frame may say when its memory may be used again. */
+/**
+ * Handles a request. Resolves to null if the request expects no response. The frame may have a `release` callback for
+ * reusing its memory.
+ */
 export type CallHandler = (frame: ArrivedFrame) => Promise<SentRope | null>
 
-/** An answer of somebody who wants to know when nobody looks at it any more. */
+/** A response with an optional `release` callback, which is called once its bytes are no longer needed. */
 export interface SentRope extends Rope {
   readonly release?: () => void
 }
@@ -84,7 +87,8 @@ export class PeerCalls {
       })
       this.#waiting.set(id, { resolve, reject, timer })
       const call = writePeerBytes(connectionKinds.call, to => writeBody(callTable, this.#version, to, { id }), frame)
-      // Who gives up waiting may use the memory for something else before the kernel has it.
+      // Hold the buffers until they are sent. A caller that times out might otherwise reuse them before the kernel has
+      // them.
       this.#stream.send(call, holdMemory(frame.chunks))
     })
   }
@@ -96,7 +100,7 @@ export class PeerCalls {
     else throw new ProtocolError(`a frame of kind ${frame.kind} where calls are made`)
   }
 
-  /** The connection is gone, and with it every answer that was to come. */
+  /** Rejects all pending calls after the connection has closed. */
   close(): void {
     for (const { reject, timer } of this.#waiting.values()) {
       timer.cancel()
@@ -108,7 +112,7 @@ export class PeerCalls {
   #settle({ id, outcome }: Body<typeof answerTable>, bytes: ArrivedFrame): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined) {
-      // Too late.
+      // The call has already timed out.
       bytes.release?.()
       return
     }

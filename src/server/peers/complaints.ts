@@ -1,4 +1,4 @@
-/** What keeps another node away, told once: those who are refused come again every second. */
+/** Logs each reason for refusing a peer only once, because a refused peer retries every second. */
 import { type NodeId, topicIdText } from '../../base/ids.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -11,7 +11,7 @@ const foreignMs = 15_000
 
 export class Complaints {
   readonly #log: RateLimitedLog
-  /** Of nodes that this one was told of: what strangers say about themselves takes no memory. */
+  /** The reasons already logged, for known nodes only. Node ids that unknown peers claim take no memory. */
   readonly #said = new Map<NodeId, Set<string>>()
   readonly #isKnown: (nodeId: NodeId) => boolean
   readonly #clock: Clock
@@ -39,7 +39,7 @@ export class Complaints {
     this.#foreign = { message, atMs: this.#clock.monotonicMs() }
   }
 
-  /** `kind`: one of a few words. */
+  /** `kind` must come from a small fixed set. */
   say(nodeId: NodeId | null, kind: string, sentence: string): void {
     if (nodeId !== null && this.#isKnown(nodeId) && !this.#said.has(nodeId)) this.#said.set(nodeId, new Set())
     const said = nodeId === null ? undefined : this.#said.get(nodeId)
@@ -48,7 +48,7 @@ export class Complaints {
     this.#log.warn(said === undefined ? kind : `${kind} ${nodeId}`, { component: 'peers' }, sentence)
   }
 
-  /** All is well with that node: the next complaint is news. */
+  /** Called when the node's connection works, so that its next problem is logged again. */
   forget(nodeId: NodeId): void {
     this.#said.delete(nodeId)
   }

@@ -1,6 +1,6 @@
 /**
- * The addresses of `--join` at later starts. They are asked while no node is connected, as all known addresses may be out of date.
- * One node is enough: it tells the addresses of the others.
+ * Uses the addresses of `--join` on later starts. They are contacted while no node is connected, since all known
+ * addresses may be out of date. Reaching one node is enough, because it supplies the addresses of the others.
  */
 import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
@@ -13,9 +13,9 @@ export interface ContactParts {
   readonly self: () => NodeFacts
   readonly isCutOff: () => boolean
   readonly ask: (contact: Address) => Promise<Greeting>
-  /** A node of this cluster has proved itself there. */
+  /** Called when a node of this cluster has authenticated at that address. */
   readonly onFound: (peer: NodeFacts, contact: Address) => void
-  /** At each attempt that finds another cluster there. */
+  /** Called each time an attempt finds a different cluster at that address. */
   readonly onForeign: (sentence: string) => void
 }
 

@@ -1,4 +1,7 @@
-/** Asks the other nodes until a node with an empty data directory knows which cluster is its own (`node/formation.ts`). */
+/**
+ * Polls the other nodes until a node with an empty data directory knows which cluster it belongs to
+ * (`node/formation.ts`).
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -6,25 +9,33 @@ import { Formation, type FormationOutcome } from '../../node/formation.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import type { Peers } from './network.ts'
 
-/** Between two rounds of questions. After a slow round the rest is as long as the round: the machine may be short of CPU. */
+/**
+ * The pause between two polling rounds. After a slow round it is as long as that round, because the machine may be
+ * short of CPU.
+ */
 const restMsMin = 50
 const restMsMax = 1_000
-/** The answers of a longer round may have been true at different times only. A founder then asks all nodes a second time. */
+/**
+ * The responses of a longer round may never have been true at the same time. A founder then polls all nodes a second
+ * time.
+ */
 const momentMsMax = 300
 
 export interface FoundingOptions {
   readonly clock: Clock
-  /** No cluster is founded sooner: one that exists may call. */
+  /** No cluster is founded before this time has passed, so that an existing cluster can connect first. */
   readonly listenMs?: number
-  /** For people, at each change: what has to happen before the node can start. */
+  /** Called whenever the reason for waiting changes, with a description for the operator. */
   readonly onWait: (until: string) => void
   readonly signal?: AbortSignal
 }
 
 /**
- * Resolves with what to do: found a cluster, under an id that the caller draws, or join one. In either case the caller stores the
- * id, and then tells it (`Peers.introduce`). Null when `signal` came first. Rejects when all others refuse this node,
- * or their cluster is stateless: an identity would make this directory useless for the corrected command.
+ * Resolves to a decision: found a cluster, with an id that the caller generates, or join an existing one. In either
+ * case the caller stores the id and then announces it (`Peers.introduce`). Resolves to null if `signal` aborts first.
+ *
+ * Rejects if all other nodes refuse this one, or if their cluster is stateless. Writing an identity then would make the
+ * directory unusable for the corrected command.
  */
 export async function findCluster(
   peers: Peers,
@@ -73,7 +84,10 @@ export async function findCluster(
   return null
 }
 
-/** Beside an ordinary cluster it is the stateless node that is wrong. Among empty nodes, nobody knows which one is. */
+/**
+ * Handles peers that run with `--stateless`. If an ordinary cluster exists, the stateless peer is the misconfigured
+ * one. If all nodes are empty, it is unknown which is wrong, so this node waits.
+ */
 function besideStateless(outcome: FormationOutcome, stateless: readonly NodeFacts[]): FormationOutcome {
   const [first] = stateless.toSorted((a, b) => a.nodeId - b.nodeId)
   if (first === undefined || outcome.do === 'join') return outcome

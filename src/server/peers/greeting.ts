@@ -1,4 +1,4 @@
-/** Carries the handshake (`wire/peer-handshake.ts`) over a stream, for so long and no longer. */
+/** Runs the peer handshake (`wire/peer-handshake.ts`) over a stream, with a timeout. */
 
 import type { Socket } from 'node:net'
 import type { BufferPool } from '../../base/buffer-pool.ts'
@@ -15,10 +15,10 @@ import { PeerStream } from './stream.ts'
 import type { Room } from './transport.ts'
 
 export type Greeting =
-  /** The stream is paused: whoever takes it over resumes it. */
+  /** The stream is paused, and its new owner must resume it. */
   | { readonly is: 'agreed'; readonly agreement: Agreement; readonly stream: PeerStream }
   | Extract<HandshakeStep, { readonly is: 'refused' }>
-  /** Nobody there, or nobody who speaks like a node. */
+  /** The connection failed, or the other side does not speak the peer protocol. */
   | { readonly is: 'failed'; readonly error: Error; readonly wasTooSlow?: true }
 
 export interface GreetingParts {
@@ -26,17 +26,17 @@ export interface GreetingParts {
   readonly handshake: DialerHandshake | AcceptorHandshake
   readonly clock: Clock
   readonly timeoutMs: number
-  /** For large frames. */
+  /** The buffer pool for large frames. */
   readonly memory: BufferPool
 }
 
 /**
- * For TCP alone, once the name is resolved. It does not grow with `timeoutMs`: a new attempt finds a machine that is back sooner than
- * the kernel's retransmissions do.
+ * The timeout for the TCP connect alone, after name resolution. It does not grow with `timeoutMs`, because a new
+ * attempt reaches a restarted machine sooner than the kernel's retransmissions do.
  */
 const connectMsMax = 3_000
 
-/** `onDone` is called once, after which the stream is closed or somebody else's. */
+/** `onDone` is called once. After that the stream is either closed or owned by the caller. */
 export function greet(
   { makeSocket, handshake, clock, timeoutMs, memory }: GreetingParts,
   onDone: (greeting: Greeting) => void,
@@ -55,7 +55,7 @@ export function greet(
       stream.destroy()
       done({ is: 'failed', error: new Error(`no response within ${Math.round(delayMs)} ms`), ...how })
     }
-    // If it was this process that stood still, what came meanwhile is read first.
+    // Defer the check, so that bytes that arrived while this process was stalled are read first.
     if (!isDone) timers.push(clock.setTimer(delayMs, () => setImmediate(giveUp)))
   }
   giveUpIn(timeoutMs, () => true, { wasTooSlow: true })
@@ -70,7 +70,7 @@ export function greet(
       try {
         step = handshake.take(frame)
       } catch (error) {
-        // The other side has proved nothing yet: whatever its frame causes ends this connection only.
+        // The peer is not authenticated yet, so any error from its frame closes only this connection.
         return stream.destroy(error as Error)
       }
       if (step.send !== null) stream.send(step.send)
@@ -91,7 +91,7 @@ export function greet(
   return stream
 }
 
-/** What the other side said of itself. Only an agreed greeting has proved it. */
+/** The facts that the peer reported about itself. They are authenticated only if the handshake was `agreed`. */
 export function factsOf(greeting: Greeting): NodeFacts | null {
   if (greeting.is === 'failed') return null
   return greeting.is === 'agreed' ? greeting.agreement.peer : greeting.peer

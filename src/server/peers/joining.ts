@@ -1,4 +1,4 @@
-/** Both sides of a join over sockets; `engine/joining/` decides. */
+/** The network side of a join, for both the joining and the admitting node. The decisions are in `engine/joining/`. */
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
@@ -17,10 +17,10 @@ import type { PeerStream } from './stream.ts'
 
 type Failed = Exclude<Greeting, { readonly is: 'agreed' }>
 
-/** Longer than a dial-back and two changes of the metadata may take. */
+/** Longer than a dial-back and two metadata changes may take. */
 const responseMsMax = 45_000
 const dialBackMs = 10_000
-/** Joins that one node decides at a time; further ones wait. */
+/** The most joins that one node handles at a time. Further nodes are told to wait. */
 const joinsMax = 32
 
 /** Asks the node at an address of `--join` for an id. */
@@ -31,7 +31,10 @@ export async function askToJoin(peers: Peers, contact: Address, clock: Clock): P
   return response ?? { is: 'wait', why: `${addressText(contact)} (--join) closed the connection before it responded` }
 }
 
-/** For a data directory that has an identity and knows no other node: it may be a standalone node's, or another cluster's. */
+/**
+ * Checks which cluster a contact belongs to. It is for a node that has an identity but knows no other node, whose
+ * directory may be from a standalone broker or another cluster.
+ */
 export async function askForCluster(peers: Peers, contact: Address): Promise<ContactResponse> {
   const greeting = await peers.greetAt(contact, 'ask')
   if (greeting.is === 'agreed') greeting.stream.destroy()
@@ -64,7 +67,7 @@ function whyNotHeard({ facts: self }: Peers, contact: Address, greeting: Failed)
   return { is: 'refused', why: refusalText({ ...greeting, self, where, dialer: 'self' }) }
 }
 
-/** Null where none comes. */
+/** Resolves to null on a timeout or a closed connection. */
 function responseOn(stream: PeerStream, clock: Clock): Promise<JoinResponse | null> {
   const { promise, resolve } = Promise.withResolvers<JoinResponse | null>()
   const timer = clock.setTimer(responseMsMax, () => resolve(null))
@@ -77,7 +80,7 @@ function responseOn(stream: PeerStream, clock: Clock): Promise<JoinResponse | nu
   })
 }
 
-/** From now on this node lets others join. */
+/** Starts accepting join requests on this node. */
 export function admitJoiners(peers: Peers, admitter: Admitter, log: Logger): void {
   let underWay = 0
   const respond = async (joiner: Joiner): Promise<JoinResponse> => {

@@ -1,4 +1,4 @@
-/** What a stateless node learns about the others from handshakes: its own questions, and theirs. */
+/** What a stateless node learns about the other nodes from handshakes, both outgoing and incoming. */
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isSameFacts, type Neighbor, type Neighbors, type StatelessFacts } from '../../io/network.ts'
@@ -7,7 +7,9 @@ import { anyNode } from '../../wire/peer-join.ts'
 import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.ts'
 import type { Peers } from './network.ts'
 
-/** What a node said of itself when it asked counts for this long. A node without a connection asks again sooner. */
+/**
+ * How long the facts from a peer's incoming handshake stay valid. A peer without a connection retries sooner than that.
+ */
 const heardMs = 1500
 /** A node that hangs must not hold up a round for long. */
 const askMs = 2000
@@ -37,7 +39,7 @@ export class PeerNeighbors implements Neighbors {
   async survey(): Promise<readonly Neighbor[]> {
     const peers = this.#peers
     const known = new Map(peers.addresses.map(address => [address.nodeId, address]))
-    // The metadata has no address of a founder that it has removed.
+    // Also poll founders that the metadata has removed, and whose addresses it therefore lacks.
     const others = [
       ...foundersOf(this.#settings).filter(({ nodeId }) => !known.has(nodeId)),
       ...(this.#settings.join ?? []),

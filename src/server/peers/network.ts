@@ -1,11 +1,11 @@
 /**
- * The other nodes of the cluster, over sockets: messages and calls to them and from them (`io/network.ts`), and who of them is
- * there. Of a node's life:
+ * The socket connections to the other nodes of the cluster. They carry messages and calls in both directions
+ * (`io/network.ts`), and show which nodes are reachable. The phases are:
  *
- *     listen ── ask: who are you? (founding, `founding.ts`) ── open: sessions with everybody ── close
+ *     listen ── ask: identify the other nodes (`founding.ts`) ── open: sessions with all nodes ── close
  *
- * It answers who asks from the start. Strangers are heard for a short time and hold little memory; one who has not proved that he
- * has the cluster's secret learns nothing but what `NodeFacts` says.
+ * It responds to identity queries from the start. An unauthenticated connection has a short timeout and holds little
+ * memory. A peer that has not proved that it has the cluster's secret learns nothing beyond `NodeFacts`.
  */
 import * as net from 'node:net'
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -58,13 +58,13 @@ export type { PeerAddress }
 export interface PeerSettings {
   readonly nodeId: NodeId
   readonly listen: Address
-  /** Where the others reach this node; it tells them in each handshake. */
+  /** The address at which other nodes reach this one. It is announced in each handshake. */
   readonly address?: Address | undefined
   /** The other nodes of `--peers`. */
   readonly peers: readonly PeerAddress[]
-  /** The addresses of `--join`: they are asked while no node is connected. */
+  /** The addresses of `--join`. They are contacted while no node is connected. */
   readonly contacts?: readonly Address[] | undefined
-  /** Whoever has it may connect. Null: everybody who reaches the port. */
+  /** The shared secret that a peer needs to connect. If null, any process that reaches the port may connect. */
   readonly secret: Buffer | null
 }
 
@@ -74,32 +74,32 @@ export interface PeerParts {
   readonly log: Logger
   readonly featureLevels: readonly [number, number]
   /**
-   * Who this node is, as far as its disk or its start says it. Known before anybody can ask: nodes with empty directories that hear of one
-   * more found a cluster of their own.
+   * This node's identity, as far as its disk or its settings give it. It must be set before the first query arrives.
+   * Otherwise nodes with empty directories would take this one for empty too, and found a cluster of their own.
    */
   readonly self?: Partial<PeerIdentity & Pick<NodeFacts, 'stateless'>> | undefined
   readonly transport?: PeerTransport | undefined
   readonly timing?: Partial<PeerTiming>
-  /** For large frames; each process has one. */
+  /** The buffer pool for large frames. Each process has one. */
   readonly memory?: BufferPool
 }
 
 const frameMemory = new BufferPool(16 << 20)
 
 export interface PeerTiming {
-  /** A node that has nothing to say says so this often. */
+  /** The keepalive interval of a connection without other traffic. */
   readonly aliveMs: number
-  /** Who says nothing for so long is taken for dead. */
+  /** A peer that is silent for this long is presumed dead. */
   readonly silentMsMax: number
-  /** A connection without messages for so long is idle, and has one sign of life in that time. */
+  /** A connection without messages for this long counts as idle, and then carries only one keepalive in that time. */
   readonly idleMs: number
-  /** For a handshake that this node begins. The wait doubles each time that it was too short. */
+  /** The initial timeout of an outgoing handshake. It doubles each time that it expires. */
   readonly greetingMs: number
-  /** The longest that it grows to, and what a node that connects to this one has. */
+  /** The maximum timeout of an outgoing handshake, and the fixed timeout of an incoming one. */
   readonly greetingMsMax: number
-  /** Nodes start together or one after the other: only who is not there after so long is worth a line of the log. */
+  /** An unreachable node is logged only after this long, because nodes may start one after another. */
   readonly absentMsMax: number
-  /** Who is refused by all others for longer than this is not one of them. */
+  /** If all other nodes refuse this one for longer than this, it concludes that it does not belong to their cluster. */
   readonly refusedMsMax: number
 }
 
@@ -111,42 +111,45 @@ const defaultTiming: PeerTiming = {
   refusedMsMax: 5_000,
 }
 
-/** Connections of those who have not proved who they are. At the bound the longest there makes room. */
+/** The limit on unauthenticated peer connections. At the limit, the oldest is closed. */
 const strangersMax = 64
 
-/** Who this node is, once it belongs to a cluster. */
+/** This node's identity, once it belongs to a cluster. */
 export type PeerIdentity = Pick<NodeFacts, 'incarnation' | 'hasLostState'> & {
   readonly [Name in 'clusterId' | 'diskId']: NonNullable<NodeFacts[Name]>
 }
 
-/** Who hears the others: a node (`node/node.ts`). */
+/** The receiver of peer events and messages, which is the node (`node/node.ts`). */
 export interface PeerListener {
-  /** Messages of this boot of a node come from now on, and reach it. `version`: of the protocol that both speak. */
+  /**
+   * Called when a session with this incarnation of a node is up in both directions. `version` is the negotiated
+   * protocol version.
+   */
   gainPeer(peer: Peer, version: number): void
   losePeer(nodeId: NodeId): void
-  /** The memory of its batches is used again when this returns, unless it is held (`StoredBatch`). */
+  /** The memory of the message's batches is reused when this returns, unless the receiver holds it (`StoredBatch`). */
   receive(from: Peer, message: PeerMessage): void
 }
 
 /**
- * Carries out a request of another node to this one's broker. Null: it wants no answer. Whoever is done with the frame's memory may
- * release it.
+ * Handles another node's request to this node's broker. Resolves to null if the request expects no response. The
+ * handler may release the frame's memory when it is done with it.
  */
 export type AnswerCall = (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null>
 
-/** For people: how it stands with another node. */
+/** The state of the connection to another node, for display to operators. */
 export interface PeerStatus extends PeerAddress {
   readonly isUp: boolean
-  /** Why not, as far as that is known. */
+  /** Why the node is not up, if that is known. */
   readonly why: string | null
 }
 
-/** A node that has proved the secret and wants an id. */
+/** A node that has proved that it has the secret, and requests a node id. */
 export interface Joiner {
   readonly peer: NodeFacts
-  /** For the response; the receiver closes it. */
+  /** The stream for the response. The receiver must close it. */
   readonly stream: PeerStream
-  /** False: its certificate does not name its address. */
+  /** False if the node's certificate does not name its address. */
   readonly isVouchedFor: boolean
 }
 
@@ -155,7 +158,7 @@ const isSameNode = (a: NodeFacts, b: NodeFacts) =>
   (Object.keys(a) as (keyof NodeFacts)[]).every(name => name === 'stateless' || a[name] === b[name])
 
 export class Peers implements Network<PeerMessage>, Calls {
-  /** Somebody was told who this node is, and is somebody of the cluster, or may be. */
+  /** Called after an identity query from a node that belongs, or may belong, to this cluster. */
   onAsked: ((asker: NodeFacts) => void) | null = null
   onJoin: ((joiner: Joiner) => void) | null = null
   readonly complaints: Complaints
@@ -170,15 +173,15 @@ export class Peers implements Network<PeerMessage>, Calls {
   #listener: PeerListener | null = null
   #answerCall: AnswerCall = async () => null
   #servers: readonly net.Server[] = []
-  /** Those who have not proved who they are; the longest there first. */
+  /** Unauthenticated incoming connections, oldest first. */
   readonly #strangers = new Set<PeerStream>()
   readonly #sessions = new Map<NodeId, Session>()
   readonly #reaches = new Map<NodeId, Reach>()
   readonly #routes: Routes
   readonly #contacts: Reach
-  /** What the node behind a session said of itself. */
+  /** The facts that each session's peer reported about itself. */
   readonly #factsOf = new WeakMap<Session, NodeFacts>()
-  /** Handshakes that this node has begun. */
+  /** Outgoing handshakes in progress. */
   readonly #dialled = new Set<PeerStream>()
   readonly #troubles = new Map<NodeId, string>()
   readonly #absentSinceMs = new Map<NodeId, number>()
@@ -225,7 +228,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     const peers = new Peers(settings, parts)
     const server = () => net.createServer({ noDelay: true, pauseOnConnect: true }, socket => peers.#admit(socket))
     peers.#servers = await bind({ ...settings.listen, portOption: 'peer-port', server })
-    // Out of descriptors, most likely; the kernel keeps who comes waiting.
+    // The likely cause is a lack of file descriptors. The kernel keeps the connection queued.
     for (const one of peers.#servers) one.on('error', error => peers.complaints.say(null, 'accept', error.message))
     return peers
   }
@@ -235,7 +238,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     return (server.address() as net.AddressInfo).port
   }
 
-  /** As it introduces itself. */
+  /** The facts that this node reports about itself in handshakes. */
   get facts(): NodeFacts {
     return this.#facts
   }
@@ -245,19 +248,19 @@ export class Peers implements Network<PeerMessage>, Calls {
     return [...this.#routes.known.values()]
   }
 
-  /** From now on these are the other nodes: by the current metadata, or by what the disk has kept of earlier metadata. */
+  /** Replaces the list of other nodes, either from the current metadata or from the list that was saved on disk. */
   follow(nodes: readonly PeerAddress[], source: 'disk' | 'metadata'): void {
     const isFirst = !this.#routes.areRecorded
     for (const nodeId of this.#routes.follow(nodes, source)) this.#wake(nodeId)
     if (isFirst) for (const session of this.#sessions.values()) this.#tellAddresses(session)
   }
 
-  /** Says from now on that this node belongs to a cluster, though nothing of that is durable yet. */
+  /** Starts announcing this cluster id, although it is not durable yet. */
   joins(clusterId: TopicId): void {
     this.#facts = { ...this.#facts, clusterId }
   }
 
-  /** Says from now on who this node is: its identity is durable. */
+  /** Starts announcing this node's identity, which is now durable. */
   introduce({ clusterId, diskId, incarnation, hasLostState = false }: PeerIdentity): void {
     this.#facts = { ...this.#facts, clusterId, diskId, incarnation, hasLostState }
   }
@@ -266,7 +269,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#facts = { ...this.#facts, stateless }
   }
 
-  /** Nodes with these disks are refused from now on, and told why. */
+  /** From now on, refuses nodes with these disk ids and sends them the reason. */
   refuseDisks(diskIds: ReadonlySet<DiskId>): void {
     const lostDisks = [...diskIds].slice(-lostDisksMax)
     if (lostDisks.join() === this.#facts.lostDisks.join()) return
@@ -277,7 +280,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     }
   }
 
-  /** Connects with everybody. Again, when the node goes on as another boot. */
+  /** Connects to all other nodes. Called again when the node continues as a new incarnation. */
   open(identity: PeerIdentity, listener: PeerListener, answerCall: AnswerCall): void {
     this.introduce(identity)
     this.#listener = listener
@@ -288,7 +291,10 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#sweeper ??= this.#sweepLater()
   }
 
-  /** Who is there now; null, and a line in the log, where nobody answers, or nobody who fits. */
+  /**
+   * Queries the identity of a node. Returns null, and logs the problem, if it does not respond or the handshake is
+   * refused.
+   */
   async ask(peer: PeerAddress, timeoutMs?: number): Promise<NodeFacts | null> {
     const greeting = await this.#dial(peer.nodeId, 'ask', timeoutMs)
     if (greeting.is !== 'agreed') {
@@ -300,7 +306,9 @@ export class Peers implements Network<PeerMessage>, Calls {
     return greeting.agreement.peer
   }
 
-  /** One handshake with the node at an address. The caller closes the stream of one that is agreed. Never rejects. */
+  /**
+   * Runs one handshake with the node at an address. If it succeeds, the caller must close the stream. Never rejects.
+   */
   greetAt(
     address: Address,
     channel: PeerChannel,
@@ -310,7 +318,8 @@ export class Peers implements Network<PeerMessage>, Calls {
     const { clock } = this.#parts
     const handshake = new DialerHandshake(this.#introduction(), channel, wanted)
     let ended = () => {}
-    // Not before the other side has answered: clients must not be slowed for a node that hangs.
+    // Give this handshake priority over clients only once the peer has responded. A hung node must not slow down
+    // clients.
     const makeSocket = (room: Room) =>
       this.#transport.connect(address, room).once('secureConnect', () => {
         if (this.#dialled.has(stream)) ended = peersFirst.peer()
@@ -329,14 +338,14 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.#sessions.get(to)?.send(channel, message)
   }
 
-  /** Also rejects with `OVERLOADED`, and then the request was not sent. */
+  /** May also reject with `OVERLOADED`, in which case the request was not sent. */
   call(to: NodeId, frame: Rope, timeoutMs: number): Promise<ArrivedFrame> {
     const calls = this.#sessions.get(to)?.calls ?? null
     if (calls !== null) return calls.call(frame, timeoutMs)
     return Promise.reject(new TidelogError('OVERLOADED', `there is no connection to node ${to}`))
   }
 
-  /** Rejects with `CONFIG` when all others have refused this node for good, with the sentence that says what to do. */
+  /** Rejects with `CONFIG` when all other nodes have permanently refused this one. The message says what to do. */
   get whenRefused(): Promise<never> {
     return this.#refusals.final
   }
@@ -363,9 +372,9 @@ export class Peers implements Network<PeerMessage>, Calls {
     await Promise.all(this.#servers.map(server => new Promise(resolve => server.close(resolve))))
   }
 
-  // Connecting.
+  // Outgoing connections.
 
-  /** Dials a node now, and again until it is connected. */
+  /** Dials a node now, and keeps retrying until it is connected. */
   #wake(nodeId: NodeId): void {
     if (this.#listener === null || this.#isClosed || this.#routes.to(nodeId) === undefined) return
     const isWanted = () => !this.#sessions.has(nodeId) && !this.#isClosed && this.#routes.to(nodeId) !== undefined
@@ -386,7 +395,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     if (!hasGivenUp(this.#factsFor(peer), peer)) this.#learn({ nodeId: peer.nodeId, ...(peer.address ?? contact) })
   }
 
-  /** Whoever is asked connects. */
+  /** Sends an identity query to a node with a higher id, which prompts that node to connect to this one. */
   async #knock(nodeId: NodeId): Promise<void> {
     const greeting = await this.#dial(nodeId, 'ask')
     if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
@@ -397,10 +406,13 @@ export class Peers implements Network<PeerMessage>, Calls {
     else this.#note(nodeId, { is: 'refused', send: null, why, peer: greeting.agreement.peer, versions: null })
   }
 
-  /** Lost nodes that return together are a majority of the old cluster, and would serve clients beside the new one. */
+  /**
+   * Stops this node if the peer's cluster has given up its disk. Lost nodes that return together could be a majority of
+   * the old cluster, and would serve clients beside the recovered one.
+   */
   #endIfGivenUp(peer: NodeFacts, where: string): void {
     const self = this.#factsFor(peer)
-    // Two parts that were each recovered without the other both go on.
+    // If each side was recovered without the other, both continue.
     if (!hasGivenUp(peer, self) || hasGivenUp(self, peer)) return
     const why = 'lost disk'
     this.#refusals.end(refusalText({ why, self, peer, where, versions: null, dialer: 'self' }), why)
@@ -409,7 +421,8 @@ export class Peers implements Network<PeerMessage>, Calls {
   async #connect(nodeId: NodeId): Promise<void> {
     const [first, ...others] = sessionChannels
     const greeting = await this.#dial(nodeId, first as PeerChannel)
-    // A refusal proves nothing. A question does: that this node is to stop, or to an empty node that it has a cluster.
+    // A refusal is not authenticated, but an identity query is. So follow up with one. It proves to this node that it
+    // must stop, or to an empty peer that a cluster exists.
     const isUnproved = greeting.is === 'refused' && (greeting.why === 'lost disk' || greeting.peer?.clusterId === null)
     if (isUnproved) return this.#knock(nodeId)
     if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
@@ -437,19 +450,20 @@ export class Peers implements Network<PeerMessage>, Calls {
         route.answered(at, greeting.agreement.peer.address, tookMs)
       return greeting
     }
-    // Only what was announced before this attempt: the node may just have come back at its known address.
+    // Use only the addresses announced before this attempt. The node may have just come back at its known address.
     const { address, alternatives } = route
     const greeting = await dialAt(address)
     const found = factsOf(greeting)
     if (found?.nodeId === nodeId && !this.#isForeign(found)) return greeting
-    // Nodes that have exchanged their addresses have no other way to find each other. The next handshake proves it.
+    // Remember which node is now at this address. Nodes that have swapped addresses have no other way to find each
+    // other. The next handshake verifies it.
     if (found !== null && this.#hasMoved(greeting) && this.#routes.to(found.nodeId) !== undefined) {
       this.#routes.learn({ nodeId: found.nodeId, ...address })
     }
     for (const alternative of alternatives) {
       if (this.#isClosed) break
       const second = await dialAt(alternative)
-      // A node that was removed learns it from this refusal.
+      // A `lost disk` refusal counts as a result too, because that is how a removed node learns of its removal.
       if (second.is !== 'agreed' && (second.is !== 'refused' || second.why !== 'lost disk')) continue
       if (greeting.is === 'agreed') greeting.stream.destroy()
       if (route.address !== alternative) return second
@@ -465,7 +479,10 @@ export class Peers implements Network<PeerMessage>, Calls {
     return clusterId !== null && this.#facts.clusterId !== null && clusterId !== this.#facts.clusterId
   }
 
-  /** Another node of the cluster is at the dialled address. Where addresses are recorded, that is no mistake in `--peers`. */
+  /**
+   * Whether a different node of this cluster is at the dialled address. Once the cluster records addresses, that means
+   * a move, not a mistake in `--peers`.
+   */
   #hasMoved(greeting: Greeting): boolean {
     if (!this.#routes.areRecorded || greeting.is !== 'refused' || greeting.why !== 'other node') return false
     return greeting.peer !== null && !this.#isForeign(greeting.peer)
@@ -476,7 +493,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     return route === undefined ? 'its former address' : addressText(route.address)
   }
 
-  // Being connected to.
+  // Incoming connections.
 
   #admit(accepted: net.Socket): void {
     const accept = (admitted: net.Socket) => {
@@ -513,7 +530,10 @@ export class Peers implements Network<PeerMessage>, Calls {
     if (this.#strangers.size > strangersMax) longest?.destroy()
   }
 
-  /** A connection that ends or times out is no news: nodes give up attempts, and probes open ports. */
+  /**
+   * Logs only protocol errors. Closed or timed-out connections are normal, since nodes abandon attempts and probes test
+   * the port.
+   */
   #noteStranger(error: Error, firstByte: number | null, where: string): void {
     if (!(error instanceof ProtocolError)) return
     if (firstByte === tlsHandshakeByte) {
@@ -569,11 +589,11 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   #judge(peer: NodeFacts, channel: PeerChannel): Refusal | null {
     const { clusterId, nodeId, diskId } = peer
-    // Of the two sides of a join, the one without a cluster has nothing to judge by.
+    // In a join, the side without a cluster has no basis for refusing the other.
     if (channel === 'join' && clusterId !== null && this.#facts.clusterId === null) return null
     const [era, ownEra] = [peer.stateless?.era, this.#facts.stateless?.era]
     if (channel !== 'ask' && (era === undefined) !== (ownEra === undefined)) return 'other mode'
-    // The node of the earlier era empties its directory, and comes back.
+    // The node of the earlier era will empty its directory and reconnect.
     if (channel !== 'ask' && era !== ownEra) return 'not ready'
     if (channel === 'join' && this.onJoin === null) return 'not ready'
     if (nodeId === this.#facts.nodeId) return 'id in use'
@@ -587,8 +607,9 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   /**
-   * Whoever starts again takes the place of his last life when that is over. For as long as that lives, he has its id, or a copy of its
-   * directory.
+   * Decides on a peer that claims the id of a connected node. A restarted node replaces its previous incarnation once
+   * that session has ended. If the old session stays alive, the newcomer has a duplicate node id or a copy of that
+   * node's directory.
    */
   #judgeRival({ nodeId, diskId, incarnation }: NodeFacts): Refusal | null {
     const session = this.#sessions.get(nodeId)
@@ -648,8 +669,8 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   /**
-   * Of two nodes that are connected with this one, the later one learns where the other is. So nodes find each other without a
-   * controller, and a node with old metadata finds a controller that it has never heard of.
+   * Sends a newly connected node the addresses of all other connected nodes. Nodes can thus find each other without a
+   * controller, and a node with old metadata can find a controller that it does not know.
    */
   #tellAddresses(to: Session): void {
     if (!this.#routes.areRecorded || (this.#factsOf.get(to)?.featureLevels[1] ?? 0) < elastic) return
@@ -667,7 +688,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     })
   }
 
-  // Troubles.
+  // Connection problems.
 
   #note(nodeId: NodeId, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): void {
     const sentence = this.#troubleOf(nodeId, greeting)

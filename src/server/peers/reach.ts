@@ -1,18 +1,18 @@
 /**
- * Keeps trying to reach one other node, for as long as there is no session with it. Of two nodes the one with the higher id makes the
- * connections, so that there are never two sets of them; the other one only asks who is there, which tells that node to
- * connect now. So whichever of the two starts again, they find each other at once.
+ * Keeps trying to reach one other node, with backoff, while there is no session with it. Of two nodes, the one with the
+ * higher id opens the connections, so there are never two sets. The other sends only an identity query, which prompts
+ * that node to connect at once. Whichever of the two restarts, they therefore reconnect immediately.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 const firstWaitMs = 10
-/** For one who stays away. */
+/** The maximum backoff, for a node that stays unreachable. */
 const waitMsMax = 1_000
 const growth = 1.6
 
 export class Reach {
   readonly #clock: Clock
-  /** Resolves when it is known how it went; never rejects. */
+  /** Makes one attempt, and resolves when it has succeeded or failed. Never rejects. */
   readonly #attempt: () => Promise<void>
   readonly #isWanted: () => boolean
   #waitMs = firstWaitMs
@@ -27,7 +27,7 @@ export class Reach {
     this.#attempt = attempt
   }
 
-  /** There is reason to think that the other node is there now. */
+  /** Resets the backoff and retries now, because the other node is probably reachable. */
   wake(): void {
     this.#waitMs = firstWaitMs
     this.#isAwaited = this.#isTrying

@@ -1,4 +1,4 @@
-/** Why two nodes do not talk, in a sentence that says what to do: the same one at both. */
+/** Explains why two nodes refuse to connect, and what to do about it. Both nodes log the same explanation. */
 import { topicIdText } from '../../base/ids.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import type { NodeFacts, Refusal } from '../../wire/peer-handshake.ts'
@@ -10,7 +10,7 @@ export interface Refused {
   readonly peer: NodeFacts | null
   /** The address of the other side. */
   readonly where: string
-  /** Of the protocol, that the other side speaks. */
+  /** The range of protocol versions that the other side supports. */
   readonly versions: readonly [number, number] | null
   readonly dialer: 'self' | 'peer'
 }

@@ -1,6 +1,7 @@
 /**
- * Who refuses this node. Where all others do, and go on doing so, something is wrong with this one, and only a person can mend that: it
- * ends with the sentence that says how. A node that was let in once ends only when all say that somebody else has its id by now.
+ * Tracks which nodes refuse this one. If all others keep refusing it, this node is misconfigured and needs an operator,
+ * so it exits with a message that says what to do. A node that was accepted once exits only if all others report that
+ * another process now has its id.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -15,7 +16,7 @@ interface Refused {
 }
 
 export class Refusals {
-  /** Rejects when it is certain. */
+  /** Rejects once the refusal is final. */
   readonly final: Promise<never>
   readonly #reject: (error: Error) => void
   readonly #clock: Clock
@@ -35,7 +36,7 @@ export class Refusals {
     this.#msMax = msMax
   }
 
-  /** Said again at every attempt. */
+  /** Called for every refused attempt. */
   note(nodeId: NodeId, why: Refusal, sentence: string): void {
     const nowMs = this.#clock.monotonicMs()
     const before = this.#byNode.get(nodeId)
@@ -47,7 +48,10 @@ export class Refusals {
     if (all.length > 0 && all.every(refused => refused !== undefined && isFinal(refused))) this.end(sentence, why)
   }
 
-  /** An address of `--join` is another cluster's. That is final only while no node of this one's own has let it in. */
+  /**
+   * Records that an address of `--join` belongs to another cluster. That is fatal only if no node of this node's own
+   * cluster has accepted it yet.
+   */
   noteForeignContact(sentence: string): void {
     const nowMs = this.#clock.monotonicMs()
     this.#foreignSinceMs ??= nowMs
@@ -55,14 +59,14 @@ export class Refusals {
       this.end(sentence, 'other cluster')
   }
 
-  /** The word of one node is enough here. */
+  /** Makes the refusal final at once, without waiting for the other nodes. */
   end(sentence: string, why: Refusal): void {
     this.#reject(
       why === 'lost disk' || why === 'id in use' ? new RefusedDisk(sentence) : new TidelogError('CONFIG', sentence),
     )
   }
 
-  /** It has nothing against this node. */
+  /** Called when that node no longer refuses this one. */
   forget(nodeId: NodeId): void {
     this.#byNode.delete(nodeId)
   }

@@ -1,14 +1,15 @@
 /**
- * Where another node is dialled, and how long its handshake may take.
+ * The address at which another node is dialled, and the timeout for its handshake.
  *
- * A node that has moved announces its new address in each handshake, and the metadata records it. That address replaces the known one
- * only when the known one fails and the node answers at the new one: `--peers` may name a proxy or a NAT in front of the node.
+ * A node that has moved announces its new address in each handshake, and the metadata records it. The new address
+ * replaces the known one only if the known one fails and the node responds at the new one. That is because `--peers`
+ * may name a proxy or a NAT in front of the node.
  */
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 
 export class Route {
   #address: Address
-  /** What the node called itself when it last answered at `address`. */
+  /** The address that the node announced when it last responded at `address`. */
   #alias: string | null = null
   #announced: Address | null = null
   #recorded: Address | null = null
@@ -27,7 +28,7 @@ export class Route {
     return this.#address
   }
 
-  /** To be tried when the node is not at `address`. */
+  /** The addresses to try if the node is not at `address`. */
   get alternatives(): readonly Address[] {
     const all = [this.#announced, this.#recorded].filter(address => address !== null)
     const unknown = all.filter(address => !this.#isKnown(address))
@@ -38,17 +39,17 @@ export class Route {
     return this.#waitMs
   }
 
-  /** What the node calls itself now, as it has told this node or another. */
+  /** Records the address that the node now announces, whether to this node or to another. */
   announce({ host, port }: Address): void {
     this.#announced = this.#isKnown({ host, port }) ? null : { host, port }
   }
 
-  /** What the metadata has. */
+  /** Records the node's address in the metadata. */
   record({ host, port }: Address): void {
     this.#recorded = { host, port }
   }
 
-  /** `own`: what the node calls itself. */
+  /** Records a successful handshake at `at`. `own` is the address that the node announced. */
   answered(at: Address, own: Address | null, tookMs: number): void {
     this.#address = at
     this.#alias = own === null ? null : addressText(own)
@@ -56,7 +57,7 @@ export class Route {
     this.#waitMs = Math.min(Math.max(this.#firstWaitMs, 3 * tookMs), this.#waitMsMax)
   }
 
-  /** A handshake was given up after `waitedMs`. */
+  /** Records that a handshake timed out after `waitedMs`. */
   timedOut(waitedMs: number): void {
     this.#waitMs = Math.min(Math.max(this.#waitMs, 2 * waitedMs), this.#waitMsMax)
   }

@@ -1,6 +1,7 @@
 /**
- * The nodes that this one dials. The known ones come from `--peers` at first, and from the metadata once that has addresses. Others are
- * learned from a handshake or from another node, and are kept while this node's metadata may be too old to have them.
+ * The nodes that this one dials. The known nodes come from `--peers` at first, and from the metadata once it has
+ * addresses. Other nodes are learned from a handshake or from a peer, and are kept while this node's metadata may be
+ * too old to include them.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -23,12 +24,12 @@ export class Routes {
     return this.#known
   }
 
-  /** Known and learned. */
+  /** The ids of both known and learned nodes. */
   get nodeIds(): readonly NodeId[] {
     return [...this.#routes.keys()]
   }
 
-  /** The cluster records addresses, so nodes may be elsewhere than `--peers` says. */
+  /** Whether the cluster records addresses, in which case nodes may have moved from their `--peers` addresses. */
   get areRecorded(): boolean {
     return this.#source !== 'settings'
   }
@@ -37,7 +38,7 @@ export class Routes {
     return this.#routes.get(nodeId)
   }
 
-  /** Replaces the known nodes. Returns those to be dialled now: they are new, or have moved. */
+  /** Replaces the known nodes. Returns the new or moved ones, which should be dialled now. */
   follow(nodes: readonly PeerAddress[], source: 'disk' | 'metadata'): NodeId[] {
     const before = this.#known
     this.#known = new Map(nodes.map(peer => [peer.nodeId, peer]))
@@ -49,12 +50,14 @@ export class Routes {
     return nodes.filter(isNews).map(({ nodeId }) => nodeId)
   }
 
-  /** A running node says that it is at this address. */
+  /** Records an address that a running node has announced. */
   learn(peer: PeerAddress): void {
     this.#routeAt(peer).announce(peer)
   }
 
-  /** Stops dialling an absent node that the current metadata does not have, such as one whose join was given up. */
+  /**
+   * Stops dialling an unreachable node that the current metadata does not have, such as one whose join was abandoned.
+   */
   forgetIfUnknown(nodeId: NodeId): boolean {
     return this.#source === 'metadata' && !this.#known.has(nodeId) && this.#routes.delete(nodeId)
   }

@@ -1,4 +1,7 @@
-/** The cluster's secret: nodes show each other that they have it, and never say it (`wire/peer-handshake.ts`). */
+/**
+ * The cluster's shared secret. Nodes prove that they have it with an HMAC, and never send it
+ * (`wire/peer-handshake.ts`).
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Secret } from '../../wire/peer-handshake.ts'
 

@@ -1,9 +1,10 @@
 /**
- * Everything between this node and one boot of another: a connection for control, one for data, one for calls. They have one fate.
- * The session is up when all three stand, and over when one of them breaks; nothing is read before and nothing told after.
+ * The session between this node and one incarnation of another: three connections, for control, data and calls. The
+ * session is up once all three are established, and ends when any of them breaks. No frame is read before it is up, and
+ * none is delivered after it ends.
  *
- * A broken connection is noticed at once where the system says so. Where it does not (a cut cable, a stopped process) silence
- * tells: each side says that it lives when it has nothing else to say (`wire/keep-alive.ts`).
+ * A broken connection is noticed at once if the kernel reports it. Otherwise, as with a cut cable or a stopped process,
+ * a timeout detects it. Each side sends keepalives when it has no other traffic (`wire/keep-alive.ts`).
  */
 
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -22,8 +23,8 @@ import { type CallHandler, type CallStream, PeerCalls } from './calls.ts'
 import type { PeerStream } from './stream.ts'
 
 /**
- * What may wait for a peer that does not take it, and one more frame. At the bound messages are lost, and their senders send them
- * again; all of it goes when the peer is given up.
+ * The most unsent bytes queued for a slow peer, which may be exceeded by one frame. At the limit, messages are dropped
+ * and their senders retry. The queue is discarded when the session ends.
  */
 const waitingBytesMax: Readonly<Record<Channel, number>> = { control: 8 << 20, data: 32 << 20 }
 
@@ -54,7 +55,7 @@ export interface SessionHost {
   readonly onUp: () => void
   readonly onMessage: (from: Peer, message: PeerMessage) => void
   readonly onAddresses: (nodes: readonly PeerAddress[]) => void
-  /** Once. */
+  /** Called once, when the session ends. */
   readonly onOver: (why: string, wasUp: boolean) => void
   readonly onFault: (error: unknown) => void
 }
@@ -66,7 +67,7 @@ export class Session {
   readonly #connections = new Map<SessionChannel, Connection>()
   #calls: PeerCalls | null = null
   #state: 'opening' | 'up' | 'over' = 'opening'
-  /** Somebody else said that he is this peer. */
+  /** When another process first claimed to be this peer. Null if none has. */
   #rivalSinceMs: number | null = null
 
   constructor(peer: Peer, version: number, host: SessionHost) {
@@ -83,7 +84,7 @@ export class Session {
     return this.isUp ? this.#calls : null
   }
 
-  /** Takes over a connection, paused as the handshake leaves it. */
+  /** Takes over a connection, which the handshake has left paused. */
   add({ channel }: Agreement, stream: PeerStream): void {
     if (this.#state !== 'opening' || channel === 'ask' || channel === 'join' || this.#connections.has(channel)) {
       stream.destroy()
@@ -112,7 +113,10 @@ export class Session {
     else if (this.#connections.size === sessionChannels.length) this.#begin()
   }
 
-  /** False: too much waits, the peer is not connected, or its release cannot read it; the message is lost. */
+  /**
+   * Returns false and drops the message if the queue is full, the peer is not connected, or the peer's release cannot
+   * read the message.
+   */
   send(channel: Channel, message: PeerMessage): boolean {
     const connection = this.#connections.get(channel)
     if (!this.isUp || connection === undefined) return false
@@ -127,14 +131,15 @@ export class Session {
     return true
   }
 
-  /** Only for a peer whose release can read them. */
+  /** Call this only for a peer whose release supports the frame. */
   sendAddresses(nodes: readonly PeerAddress[]): void {
     if (this.isUp) this.#connections.get('control')?.stream.send(writeAddresses(nodes))
   }
 
   /**
-   * Somebody else says that he is this peer. Whether this one has been heard for so long since: what a life before left on its way
-   * arrives sooner.
+   * Called when another process claims to be this peer. Returns whether this session still received data `forMs` after
+   * the first claim, which shows that its peer is alive. Data that a dead incarnation left in flight would arrive
+   * sooner.
    */
   outlivesRival(forMs: number): boolean {
     this.#rivalSinceMs ??= this.#host.clock.monotonicMs()
@@ -143,7 +148,10 @@ export class Session {
     return [...this.#connections.values()].some(({ stream }) => stream.heardAtMs >= untilMs)
   }
 
-  /** Every `aliveMs`: sends the signs of life that are due, and gives up a peer that was silent for too long. */
+  /**
+   * Called every `aliveMs`. Sends the keepalives that are due, and closes the session if the peer has been silent for
+   * too long.
+   */
   sweep(): void {
     if (this.#calls?.isWaiting === true) this.#wake('calls')
     const nowMs = this.#host.clock.monotonicMs()
@@ -151,7 +159,7 @@ export class Session {
       const due = stream.waitingBytes === 0 ? keepAlive.due(stream, nowMs) : null
       if (due !== null) stream.send(signs[due])
     }
-    // If it was this process that stood still, what came meanwhile is read first.
+    // Defer the check, so that bytes that arrived while this process was stalled are read first.
     if (this.#silenceMs(nowMs) !== null) setImmediate(() => this.#endSilent())
   }
 
@@ -195,7 +203,7 @@ export class Session {
     arrived.release?.()
   }
 
-  /** This node has to know soon whether the peer is still there. */
+  /** Takes a connection out of idle mode, because this node must learn soon whether the peer is still alive. */
   #wake(channel: SessionChannel): void {
     const connection = this.#connections.get(channel)
     const nowMs = this.#host.clock.monotonicMs()
@@ -204,7 +212,7 @@ export class Session {
     connection.stream.send(signs.wake)
   }
 
-  /** The limit that the peer's silence has passed on some connection; null for none. */
+  /** Returns the timeout that the peer's silence has exceeded on any connection, or null. */
   #silenceMs(nowMs: number): number | null {
     for (const { stream, keepAlive } of this.isUp ? this.#connections.values() : []) {
       const limitMs = keepAlive.passedLimitMs(stream, nowMs)
@@ -221,7 +229,7 @@ export class Session {
 
 let lastAppend: { readonly message: object; readonly version: number; readonly frame: PeerFrame } | null = null
 
-/** A writer sends the same append to each of its replicas in turn, and it is encoded once. */
+/** Caches the last encoded append, because a writer sends the same append to each of its replicas. */
 function frameOf(message: PeerMessage, version: number): PeerFrame {
   if (message.type !== 'chain' || message.message.type !== 'append') return encodePeerMessage(message, version)
   if (lastAppend?.message !== message.message || lastAppend.version !== version)

@@ -1,7 +1,7 @@
 /**
- * Frames over one connection between nodes. What is sent in one turn of the event loop goes out in one system call, small frames
- * in one piece; batches go from the memory that they lie in, which is held until the kernel has them. Whoever sends looks at
- * `waitingBytes` first: nothing is dropped here.
+ * Sends and receives frames over one connection between nodes. Everything sent in one event loop iteration goes out in
+ * one system call, with small frames merged into one buffer. Batches are sent without copying, and their memory is held
+ * until the kernel has them. Nothing is dropped here, so senders must check `waitingBytes` first.
  */
 
 import type { Socket } from 'node:net'
@@ -14,15 +14,15 @@ import { handshakeBytesMax } from '../../wire/peer-handshake.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Room } from './transport.ts'
 
-/** A chunk below this costs less to copy than to hand over by itself. */
+/** A chunk up to this size costs less to copy than to pass to the kernel separately. */
 const copiedBytesMax = 2048
-/** Of somebody who has proved who he is. */
+/** The maximum frame size of an authenticated peer. */
 const frameBytesMax = 256 << 20
 
 export interface StreamOwner {
-  /** `arrived` is the frame's memory, to be released when nobody looks at it any more. */
+  /** `arrived` is the frame's memory. The owner releases it when it is no longer needed. */
   onFrame(frame: ReceivedFrame, arrived: ArrivedFrame): void
-  /** Once. `error`: what was wrong with what the other side sent, or with the connection; null where it just ended. */
+  /** Called once. `error` is the protocol or connection error, or null if the connection simply ended. */
   onClose(error: Error | null): void
 }
 
@@ -36,16 +36,16 @@ export class PeerStream {
   #isOpen = true
   #error: Error | null = null
 
-  /** What was sent in this turn. */
+  /** The chunks queued in this event loop iteration. */
   #chunks: Buffer[] = []
   #chunkBytes = 0
   #sentTasks: (() => void)[] = []
   #isFlushDue = false
-  /** Handed to the socket, and not taken by the kernel. */
+  /** Bytes passed to the socket that the kernel has not accepted yet. */
   #unsentBytes = 0
-  /** The first byte that came; null while none has. */
+  /** The first byte received, or null if none has arrived. */
   firstByte: number | null = null
-  /** When the last byte came; by the monotonic clock, as the next. */
+  /** When the last byte was received. This and `spokeAtMs` use the monotonic clock. */
   heardAtMs: number
   spokeAtMs: number
 
@@ -68,7 +68,7 @@ export class PeerStream {
     return this.#isOpen
   }
 
-  /** Bytes that the kernel has not taken yet. */
+  /** Bytes that the kernel has not accepted yet. */
   get waitingBytes(): number {
     return this.#chunkBytes + this.#unsentBytes
   }
@@ -77,13 +77,13 @@ export class PeerStream {
     return this.#isPaused
   }
 
-  /** The other side has proved who it is: its frames may be large. What comes is `owner`'s from here on. */
+  /** Called once the peer is authenticated. Allows large frames, and delivers all further frames to `owner`. */
   handOver(owner: StreamOwner): void {
     this.#owner = owner
     this.#limits.bytesMax = frameBytesMax
   }
 
-  /** `onSent` is called once, when the kernel has the frame or never will. */
+  /** `onSent` is called once, when the kernel has accepted the frame or the write has failed. */
   send(frame: PeerFrame, onSent?: () => void): void {
     if (!this.#isOpen) {
       onSent?.()
@@ -98,7 +98,7 @@ export class PeerStream {
     setImmediate(() => this.#flush())
   }
 
-  /** Frames that come wait, and the other side with them, until `resume`. */
+  /** Stops delivering frames until `resume`, which applies backpressure to the peer. */
   pause(): void {
     this.#isPaused = true
     this.#socket.pause()
@@ -112,7 +112,7 @@ export class PeerStream {
     if (!this.#isPaused && this.#isOpen) this.#socket.resume()
   }
 
-  /** After what was sent. */
+  /** Closes the connection after the queued frames are sent. */
   end(): void {
     this.#flush()
     this.#socket.destroySoon()
@@ -123,7 +123,7 @@ export class PeerStream {
     this.#socket.destroy()
   }
 
-  /** Batches that lie side by side in the log cache go as one. */
+  /** Merges chunks that are adjacent in memory, as consecutive batches in the log cache are. */
   #add(chunk: Buffer): void {
     const last = this.#chunks.at(-1)
     if (last !== undefined && last.buffer === chunk.buffer && last.byteOffset + last.length === chunk.byteOffset) {
@@ -143,7 +143,7 @@ export class PeerStream {
     const last = chunks.length - 1
     if (last > 0) this.#socket.cork()
     for (let i = 0; i < last; i++) this.#socket.write(chunks[i] as Buffer)
-    // Called when the kernel has the bytes, and when it never will.
+    // The callback runs on both success and failure.
     this.#socket.write(chunks[last] as Buffer, () => {
       this.#unsentBytes -= bytes
       for (const task of tasks) task()
@@ -168,7 +168,7 @@ export class PeerStream {
         this.#owner.onFrame(readPeerFrame(arrived), arrived)
       }
     } catch (error) {
-      // Anything else is a fault of this program.
+      // Any other error is a bug in this program.
       if (!(error instanceof ProtocolError)) throw error
       this.destroy(error)
     }
@@ -176,7 +176,7 @@ export class PeerStream {
 
   #onClose(): void {
     this.#isOpen = false
-    // Not given to the socket any more.
+    // Run the callbacks of frames that were never passed to the socket.
     for (const task of this.#sentTasks.splice(0)) task()
     this.#chunks = []
     this.#chunkBytes = 0
@@ -184,7 +184,7 @@ export class PeerStream {
   }
 }
 
-/** Runs of short chunks in one piece. */
+/** Concatenates consecutive small chunks. */
 function gathered(chunks: readonly Buffer[]): Buffer[] {
   if (chunks.length === 1) return chunks as Buffer[]
   const result: Buffer[] = []

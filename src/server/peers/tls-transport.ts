@@ -1,10 +1,11 @@
 /**
- * Nodes among themselves inside TLS: each shows its certificate, and is believed when the authority signed it and it names a host of
- * `--peers`. Clients have certificates of the same authority, and are no nodes. A node that has moved to a host that is not in `--peers`
- * needs a certificate for that host, and the cluster's secret.
+ * Mutual TLS between nodes. A peer is trusted if the CA signed its certificate and the certificate names a host of
+ * `--peers`. The host check is needed because clients have certificates from the same CA. A node that has moved to a
+ * host outside `--peers` needs a certificate for that host, and the cluster's secret.
  *
- * A running cluster is closed by two rounds of restarts: first its nodes get certificates and keep `--insecure-listen`, with which they take
- * both and speak in clear text where they are answered; then that option goes.
+ * A running cluster enables TLS in two rolling restarts. In the first, the nodes get certificates and keep
+ * `--insecure-listen`, so they accept both TLS and plaintext, and dial in plaintext where that works. The second
+ * removes that option.
  */
 import type { X509Certificate } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
@@ -15,16 +16,16 @@ import { handshakeMsMax, TlsDoor } from '../tls/handshake.ts'
 import { peersFirst } from '../tls/peers-first.ts'
 import { type PeerTransport, plainTransport, type Room, tlsHandshakeByte } from './transport.ts'
 
-/** Connections amid their handshake; at the bound the longest there makes room. */
+/** The limit on connections in their TLS handshake. At the limit, the oldest is closed. */
 const greetingMax = 64
 
 export interface TlsTransportOptions {
   readonly credentials: TlsCredentials
-  /** By which nodes are known. */
+  /** The hosts of `--peers`. A node's certificate must name one of them. */
   readonly hosts: readonly string[]
-  /** The handshake that follows proves that the other side is a node. */
+  /** Whether the cluster has a secret. The peer handshake after TLS then proves that the other side is a node. */
   readonly hasSecret: boolean
-  /** Those in clear text are let in, too. */
+  /** Whether plaintext connections are accepted too. */
   readonly takesBoth: boolean
   readonly log: RateLimitedLog
 }
@@ -33,7 +34,7 @@ export class TlsTransport implements PeerTransport {
   readonly #options: TlsTransportOptions
   readonly #door: TlsDoor
   readonly #greeting = new Set<Socket>()
-  /** Where clear text was not answered. */
+  /** The addresses that did not respond to plaintext, and are dialled with TLS. */
   readonly #secure = new Set<string>()
   /** Connections whose certificate names no host of `--peers`. */
   readonly #unknown = new WeakMap<Socket, { readonly certificate: X509Certificate; readonly client: string }>()
@@ -54,9 +55,9 @@ export class TlsTransport implements PeerTransport {
         wasConnected = true
       })
       socket.once('close', () => {
-        // A node that is down has not shown what it speaks.
+        // A failed connect says nothing about whether the node uses TLS.
         if (!wasConnected || socket.bytesRead > 0) return
-        // The other way next time.
+        // The peer closed without a response, so try the other mode next time.
         if (isSecure) this.#secure.delete(where)
         else this.#secure.add(where)
       })
@@ -75,7 +76,7 @@ export class TlsTransport implements PeerTransport {
 
   #enterAsItCame(accepted: Socket, go: (socket: Socket) => void): void {
     accepted.on('error', () => accepted.destroy())
-    // Who says nothing is not waited for.
+    // Close a connection that sends nothing.
     accepted.setTimeout(handshakeMsMax, () => accepted.destroy())
     accepted.once('readable', () => {
       accepted.setTimeout(0)
@@ -130,7 +131,10 @@ export class TlsTransport implements PeerTransport {
   }
 }
 
-/** `checkIP` throws for what is no IP address, and both throw for a text with a zero byte. */
+/**
+ * Whether the certificate names the host. `checkIP` throws for anything but an IP address, and both checks throw for a
+ * text with a zero byte.
+ */
 function names(certificate: X509Certificate | undefined, host: string): boolean {
   try {
     const name = isIP(host) === 0 ? certificate?.checkHost(host, { subject: 'never' }) : certificate?.checkIP(host)

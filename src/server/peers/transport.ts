@@ -1,22 +1,31 @@
-/** What makes the streams between nodes, in clear text or inside TLS (`tls-transport.ts`): all that follows sees streams only. */
+/**
+ * Creates the sockets between nodes, in plaintext or with TLS (`tls-transport.ts`). The code above it sees only
+ * streams.
+ */
 import type { Socket } from 'node:net'
 import type { Address } from '../../platform/sockets/address.ts'
 import { connectWithSharedReads, withSharedReads } from '../../platform/sockets/shared-reads.ts'
 
-/** Asked before each read: where the next bytes had best be put; null for anywhere. */
+/** Called before each read. Returns the buffer to read into, or null if any buffer will do. */
 export type Room = () => Buffer | null
 
 export interface PeerTransport {
   connect(address: Address, room: Room): Socket
-  /** Calls back with a connection that was accepted and paused, when it may come in; else that is closed. At once where it is left out. */
+  /**
+   * Checks an accepted, paused connection. Calls `go` if it may proceed, and closes it otherwise. If omitted, every
+   * connection proceeds at once.
+   */
   admit?(accepted: Socket, go: (socket: Socket) => void): void
-  /** Whether a node that came by this connection may be the one at the address that it announces. True where it is left out. */
+  /** Whether the node on this connection may claim the address that it announces. If omitted, it always may. */
   vouchesFor?(admitted: Socket, announced: Address | null): boolean
-  /** Around one that was admitted. */
+  /** Wraps an admitted socket for reading. */
   accept(accepted: Socket, room: Room): Socket
 }
 
-/** What TLS begins with. No frame between nodes does: it would be hundreds of megabytes long. */
+/**
+ * The first byte of a TLS handshake. No peer frame starts with it, because that frame would be hundreds of megabytes
+ * long.
+ */
 export const tlsHandshakeByte = 0x16
 
 export const plainTransport: PeerTransport = {

@@ -1,6 +1,7 @@
 /**
- * Which cluster a node belongs to, out of its settings. Founders are all told the same list (`--peers 1@a:9093,2@b:9093`), and which
- * of them they are. A later node is told where to ask (`--join a:9093`). What cannot work (a list without this node, others that could never reach it) is said before anything is opened.
+ * Derives a node's cluster from its settings. All founders get the same list (`--peers 1@a:9093,2@b:9093`) and their
+ * own node id. A later node gets an address to contact (`--join a:9093`). Settings that cannot work, such as a list
+ * without this node or an address that the others could never reach, are reported before anything is opened.
  */
 
 import { hostname } from 'node:os'
@@ -18,39 +19,41 @@ export interface PeerNode {
 }
 
 export interface ClusterSettings {
-  /** `anyNode`: the data directory has the id, or the cluster gives one. Never with `--peers`. */
+  /**
+   * `anyNode` if the id comes from the data directory or is assigned by the cluster. Never `anyNode` with `--peers`.
+   */
   readonly nodeId: NodeId
-  /** Every node that the cluster begins with, this one among them, in order of id. Without `--peers` only this one. */
+  /** The founding nodes, including this one, sorted by id. Without `--peers`, only this node. */
   readonly nodes: readonly PeerNode[]
   /** The addresses of `--join`. With them this node never founds a cluster. */
   readonly join?: readonly Address[]
   /** Where this node listens for the others. */
   readonly listen: Address
-  /** Known to every node of the cluster; null: whoever reaches that port is let in. */
+  /** The secret shared by all nodes. If null, any process that reaches the peer port is accepted. */
   readonly secret: Buffer | null
-  /** The nodes are the shards of one machine: what they say to each other does not leave it. */
+  /** True if the nodes are the shards of one machine, so that their traffic never leaves it. */
   readonly isOneMachine?: true
 }
 
-/** What is given of it, each already in its own form. */
+/** The parsed settings that concern the cluster. */
 export interface GivenCluster {
   readonly nodeId: NodeId | null
   readonly nodes: readonly PeerNode[]
   readonly host: string
-  /** Kafka's own port. */
+  /** The port for Kafka clients. */
   readonly port: number
   readonly peerHost: string | null
   readonly peerPort: number | null
   readonly peerAdvertise: Address | null
-  /** Where clients reach this node, if that is given. */
+  /** The host advertised to clients, or null if none is configured. */
   readonly advertisedHost: string | null
   readonly secret: Buffer | null
 }
 
-/** Whoever knows it reads and writes everything. */
+/** The secret must be hard to guess, because it grants full read and write access. */
 export const secretBytesMin = 16
 
-/** Null for a standalone node that cannot be joined, and where `findings` gets an error. */
+/** Returns null for a standalone node that cannot be joined, or after adding an error to `findings`. */
 export function readCluster(
   { peers, join }: { readonly peers: GivenSetting | undefined; readonly join: GivenSetting | undefined },
   given: Omit<GivenCluster, 'nodes'>,
@@ -95,7 +98,10 @@ export function readCluster(
   return null
 }
 
-/** With both options, the nodes that `--peers` names are founders and all others join. The pods of a StatefulSet share their settings. */
+/**
+ * With both `--peers` and `--join`, the nodes that `--peers` names are founders and all others join. This lets the pods
+ * of a StatefulSet share their settings.
+ */
 function foundOrJoin(
   peers: GivenSetting,
   contacts: readonly Address[],
@@ -107,7 +113,9 @@ function foundOrJoin(
   return isFounder ? clusterOf({ ...given, nodes }) : clusterWithoutPeers(given, contacts)
 }
 
-/** `ID@HOST:PORT`, several with commas between them; or why it is no such list, as the end of a sentence. */
+/**
+ * Parses a comma-separated list of `ID@HOST:PORT`. For an invalid list, returns the problem as the end of a sentence.
+ */
 export function parsePeers(text: string): readonly PeerNode[] | string {
   const nodes: PeerNode[] = []
   for (const item of text.split(',').map(part => part.trim())) {
@@ -130,7 +138,7 @@ export function parsePeers(text: string): readonly PeerNode[] | string {
   return nodes.sort((a, b) => a.nodeId - b.nodeId)
 }
 
-/** `HOST:PORT`, several with commas between them; or why it is no such list, as the end of a sentence. */
+/** Parses a comma-separated list of `HOST:PORT`. For an invalid list, returns the problem as the end of a sentence. */
 export function parseJoin(text: string): readonly Address[] | string {
   const addresses: Address[] = []
   for (const item of text.split(',').map(part => part.trim())) {
@@ -143,13 +151,13 @@ export function parseJoin(text: string): readonly Address[] | string {
   return addresses
 }
 
-/** A number that Kafka takes for a broker. */
+/** Parses a broker id as Kafka accepts it: a non-negative int32. Returns null otherwise. */
 export function parseNodeId(text: string): NodeId | null {
   const id = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN
   return id < 2 ** 31 ? (id as NodeId) : null
 }
 
-/** The node's part in the cluster, or why it can have none, as a sentence. */
+/** Returns the cluster settings of a node with `--peers`, or an error message. */
 export function clusterOf(given: GivenCluster): ClusterSettings | string {
   const { nodeId, host, port, peerHost, peerPort, peerAdvertise, secret } = given
   const nodes = given.nodes.map(node =>
@@ -178,7 +186,10 @@ export function clusterOf(given: GivenCluster): ClusterSettings | string {
 
 const peerPortDefault = 9093
 
-/** Of a node without `--peers`: one that joins at these addresses, or with null a standalone one that others may join. */
+/**
+ * Returns the cluster settings of a node without `--peers`, or an error message. The node joins at the `join`
+ * addresses. If `join` is null, it is a standalone node that others may join.
+ */
 export function clusterWithoutPeers(
   given: Omit<GivenCluster, 'nodes'>,
   join: readonly Address[] | null,
@@ -186,7 +197,7 @@ export function clusterWithoutPeers(
   const { host, port, peerHost, peerPort, peerAdvertise, advertisedHost, secret } = given
   const listen = { host: peerHost ?? host, port: peerPort ?? peerAdvertise?.port ?? peerPortDefault }
   const ownHost = [peerHost, advertisedHost, host].find(name => name !== null && !isEveryAddress(name)) ?? hostname()
-  // A node that listens on loopback only is reached there, whatever its clients are told.
+  // A node that listens only on loopback is reached there, whatever it advertises to clients.
   const address = peerAdvertise ?? (isLoopback(listen.host) ? listen : { host: ownHost, port: listen.port })
   if (join?.some(contact => !isLoopback(contact.host)) === true && [host, listen.host].some(isLoopback)) {
     const option = isLoopback(host) ? `--host ${host}` : `--peer-host ${listen.host}`
@@ -211,8 +222,8 @@ export function ownAddress({ nodeId, nodes }: ClusterSettings): Address {
 }
 
 /**
- * What every node of the cluster tells clients about where this one is: the advertised address, else the host by which the other nodes
- * reach it; of a shard, the one by which the client has come to the machine.
+ * The addresses that all nodes advertise to clients for this node. The host is the one from `--advertise`, or else the
+ * one at which other nodes reach it. For a shard, it is the host through which the client reached the machine.
  */
 export function registeredAddresses(
   cluster: ClusterSettings,
@@ -224,7 +235,8 @@ export function registeredAddresses(
   const others = Object.entries(doors).flatMap(([name, door]) =>
     door === null ? [] : [{ name, host, port: door.port }],
   )
-  // Other nodes may advertise the same address, and only the inter-node one tells them apart then (`machineOf`).
+  // Also register the inter-node address. Several nodes may advertise the same client address, and only this one then
+  // tells their machines apart (`machineOf`).
   const own = ownAddress(cluster)
   const peer = cluster.isOneMachine || own.host === host ? [] : [{ name: peerListener, ...own }]
   return [...kafka.addresses(host), ...others, ...peer]

@@ -1,11 +1,11 @@
 /**
- * The file given with `--config`: lines `name=value` as Java's properties have them, so that Kafka's own files are read, or one JSON
- * object. Each setting keeps its line, for error texts.
+ * Parses the file given with `--config`. It has either `name=value` lines in Java's properties format, so that Kafka's
+ * own files work, or one JSON object. Each setting keeps its line number for error messages.
  */
 import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
 import { type Findings, type GivenSetting, withoutQuotes } from './given-setting.ts'
 
-/** What the file at `path` says, in its order. A name that is given twice is warned of; the last one counts, as in Java. */
+/** Returns the file's settings in order. A duplicate name causes a warning, and the last value wins, as in Java. */
 export function parseConfigFile(path: string, bytes: Uint8Array, findings: Findings): GivenSetting[] {
   const text = decodeText(bytes)
   const entries = isJson(text) ? jsonEntries(path, text, findings) : lineEntries(path, text, findings)
@@ -27,7 +27,7 @@ export function parseConfigFile(path: string, bytes: Uint8Array, findings: Findi
   })
 }
 
-/** Also behind comments, which JSON does not have: its own error says that best. */
+/** Also detects JSON after leading comments. JSON does not allow those, but its parser gives the clearest error. */
 function isJson(text: string): boolean {
   const first = splitLines(text).find(line => !/^\s*($|#|\/\/)/.test(line))
   return first?.trimStart().startsWith('{') === true
@@ -39,13 +39,13 @@ interface Entry {
   readonly line: number
 }
 
-// Lines.
+// The properties format.
 
 function lineEntries(path: string, text: string, { errors }: Findings): Entry[] {
   const lines = logicalLines(text)
   const pasted = lines.find(({ content }) => content.lastIndexOf('-----BEGIN ') > content.lastIndexOf('-----END '))
   if (pasted !== undefined) {
-    // The other lines are not reported: they may be those of a private key.
+    // Do not report the other lines, which may belong to a private key.
     errors.push(
       `${path}, line ${pasted.line}: PEM has no END here; end each of its lines but the last with a backslash.`,
     )
@@ -60,7 +60,7 @@ function lineEntries(path: string, text: string, { errors }: Findings): Entry[] 
   })
 }
 
-/** Without comments and empty lines. A backslash at the end of a line continues it in the next one. */
+/** Returns the lines without comments and empty lines. A trailing backslash continues a line on the next one. */
 function logicalLines(text: string): { readonly content: string; readonly line: number }[] {
   const lines: { content: string; line: number }[] = []
   let open: { content: string; line: number } | null = null
@@ -77,18 +77,23 @@ function logicalLines(text: string): { readonly content: string; readonly line: 
   return lines
 }
 
-/** A folder of Windows may end in a backslash, too: `data-dir=C:\tidelog\`. */
+/**
+ * Whether a line continues on the next. A trailing backslash may instead end a Windows path: `data-dir=C:\tidelog\`.
+ */
 function isContinued(content: string): boolean {
   const backslashes = /\\*$/.exec(content)?.[0].length ?? 0
   return backslashes % 2 === 1 && (isNoPath.test(content) || !windowsPath.test(content))
 }
 
-/** A line with JAAS or PEM: every backslash in it is an escape. */
+/** Matches a line with JAAS or PEM, in which every backslash is an escape. */
 const isNoPath = /^[\w.-]*sasl\.jaas\.config\b|-----BEGIN /
 
 const windowsPath = /[=:\s]\s*["']?(?:[A-Za-z]:\\(?!\\)|\\\\[^\\])/
 
-/** Characters as Java's tools write them: `\u00e9`, `\:`. A text with any other backslash is a path of Windows, and is taken as it is. */
+/**
+ * Decodes the escapes that Java's tools write, such as `\u00e9` and `\:`. A text with any other backslash is taken for
+ * a Windows path and left unchanged.
+ */
 function unescaped(text: string): string {
   return /^(?:[^\\]|\\(?:[\\:=#! ]|u[0-9a-fA-F]{4}))*$/.test(text) ? unescapedAsJava(text) : text
 }
@@ -103,7 +108,7 @@ function unescapedAsJava(text: string): string {
 
 // JSON.
 
-/** Flat names and values; under `set` the broker configs may stand in an object of their own. */
+/** Reads flat names and values. Broker configs may also be in a nested object under `set`. */
 function jsonEntries(path: string, text: string, { errors }: Findings): Entry[] {
   let parsed: unknown
   try {
@@ -125,13 +130,16 @@ function jsonEntries(path: string, text: string, { errors }: Findings): Entry[] 
   })
 }
 
-/** Numbers become texts with the digits that the file has: past 2^53 they would be others. */
+/** Converts numbers to strings. Integers beyond 2^53 keep their digits from the file, which parsing would round. */
 function keepDigits(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
   if (typeof value !== 'number') return value
   return Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? String(value)) : String(value)
 }
 
-/** The names of the outermost object and of those in it, each with its line, the same as often as it is there. */
+/**
+ * Lists the keys of the top-level object and of its child objects, with their line numbers. A duplicate key is listed
+ * each time.
+ */
 function jsonNames(text: string): { readonly parent: string | null; readonly name: string; readonly line: number }[] {
   const names: { parent: string | null; name: string; line: number }[] = []
   const above: string[] = []

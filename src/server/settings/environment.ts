@@ -1,9 +1,10 @@
 /**
- * Settings from the environment: `data-dir` is TIDELOG_DATA_DIR, `log.retention.ms` is TIDELOG_LOG_RETENTION_MS.
+ * Reads settings from the environment: `data-dir` is TIDELOG_DATA_DIR, and `log.retention.ms` is
+ * TIDELOG_LOG_RETENTION_MS.
  *
- * Others write there, too. Kubernetes gives every pod the addresses of the services beside it, named after them: those of a service
- * `tidelog` begin like our settings. Images keep versions and homes there. So a variable is refused only when it looks like a setting
- * that somebody mistyped.
+ * Other software sets variables with this prefix too. Kubernetes gives every pod the addresses of nearby services, so a
+ * service named `tidelog` yields TIDELOG_ variables. Container images store versions and home directories there. So an
+ * unknown variable is an error only if it looks like a mistyped setting.
  */
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Findings, type GivenSetting, unknownName, withoutQuotes } from './given-setting.ts'
@@ -11,24 +12,29 @@ import { kafkaVariables } from './kafka-variables.ts'
 import { listenerSettingIn } from './listener-settings.ts'
 
 const prefix = 'TIDELOG_'
-/** Set by our container image: Kafka's own variables are read, too. Elsewhere they are meant for somebody else. */
+/**
+ * Set by tidelog's container image, to read the KAFKA_ variables too. Outside the image, those are meant for other
+ * programs.
+ */
 const readsKafkas = 'TIDELOG_READS_KAFKA_VARIABLES'
 
-/** Set for a shard: its machine (`shards.ts`). */
+/** Set for a shard process. It describes the shard's machine (`shards.ts`). */
 export const shardVariable = 'TIDELOG_PLACE_IN_MACHINE'
 
 export const isInImage = (environment: Readonly<Record<string, string | undefined>>) =>
   environment[readsKafkas] === 'true'
 
-/** Set by our systemd unit: the broker is restarted after a failure, unless its exit code asks for an operator. */
+/**
+ * Set by tidelog's systemd unit, which restarts the broker after a failure unless the exit code calls for an operator.
+ */
 const supervised = 'TIDELOG_SUPERVISED'
 
 export const isSupervised = (environment: Readonly<Record<string, string | undefined>>) =>
   environment[supervised] === 'true'
 
 /**
- * Said to the commands that talk to a broker, whose user may start one as well; and what `bin/tidelog`, our image and whoever starts
- * several nodes say to this program.
+ * TIDELOG_ variables that are not broker settings. Some configure the client commands, whose user may also start a
+ * broker. The others are set by `bin/tidelog`, the container image, or a launcher of several nodes.
  */
 const commandVariables: ReadonlySet<string> = new Set([
   'TIDELOG_BROKERS',
@@ -40,7 +46,9 @@ const commandVariables: ReadonlySet<string> = new Set([
   'TIDELOG_STOPS_WITH_PARENT',
 ])
 
-/** `names` are all settings. An empty variable counts as unset: that is how compose files and shells leave one out. */
+/**
+ * `names` lists all settings. An empty variable counts as unset, because that is how compose files and shells omit one.
+ */
 export function readEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
   names: Iterable<string>,
@@ -54,7 +62,7 @@ export function readEnvironment(
   if (given.length === 0 && kafkas.length === 0) return []
   const known = new Map([...names].map(name => [environmentName(name), name]))
   const foreign: string[] = []
-  // First, so that our own names win over them.
+  // Kafka's variables come first, so that TIDELOG_ variables override them.
   const underKafkasNames = kafkaVariables(
     kafkas.filter(([variable, text = '']) => !isOfService(variable, text)),
     foreign,
@@ -73,18 +81,21 @@ export function readEnvironment(
   return [...underKafkasNames, ...settings]
 }
 
-/** `a=1,b=2,3` has two assignments: a comma ends one only where the next begins. */
+/** Splits only at a comma that starts a new assignment, so `a=1,b=2,3` has two. */
 function splitAssignments(text: string): string[] {
   return text.split(/,(?=[a-z][a-z0-9._-]*=)/)
 }
 
-/** Our own prefix is not doubled. */
+/** The variable for a setting. A leading `tidelog.` is dropped, so that the prefix is not doubled. */
 function environmentName(name: string): string {
   const bare = name.startsWith('tidelog.') ? name.slice('tidelog.'.length) : name
   return prefix + bare.toUpperCase().replaceAll(/[.-]/g, '_')
 }
 
-/** Whether Kubernetes set it for a service (or Docker for a link): TIDELOG_SERVICE_HOST, TIDELOG_HTTP_PORT=tcp://10.0.0.1:80. */
+/**
+ * Whether Kubernetes set the variable for a service, or Docker for a link: TIDELOG_SERVICE_HOST,
+ * TIDELOG_HTTP_PORT=tcp://10.0.0.1:80.
+ */
 function isOfService(variable: string, text: string): boolean {
   return (
     /_SERVICE_(HOST|PORT(_\w+)?)$/.test(variable) ||
@@ -94,8 +105,9 @@ function isOfService(variable: string, text: string): boolean {
 }
 
 /**
- * Stricter than a suggestion, because a start is refused for it: TIDELOG_HOME is no mistyped TIDELOG_HOST. Broker configs, whose
- * names have dots, are too many to be meant by how they begin.
+ * Returns the setting that an unknown variable is probably a typo of, or null. It is stricter than a "did you mean"
+ * hint, because a match fails startup: TIDELOG_HOME is not a mistyped TIDELOG_HOST. Broker configs (names with dots)
+ * are too many to be matched by prefix.
  */
 function probablyMeant(variable: string, known: ReadonlyMap<string, string>): string | null {
   const bare = variable.slice(prefix.length)

@@ -1,4 +1,7 @@
-/** The user with whom a node starts closed, from a file or the environment. What is wrong is said without repeating the text. */
+/**
+ * Reads the first user from a file or the environment. With that user, a node requires authentication from its first
+ * start. Errors never quote the text, which holds a password.
+ */
 import { decodeText, unreadable } from '../../base/text-file.ts'
 import type { GivenSetting } from './given-setting.ts'
 

@@ -1,24 +1,24 @@
-/** What users give, wherever they give it: a name, a text, and the place to look at when it is wrong. */
+/** A setting as the user gave it, from any source: its name, its text, and its origin for error messages. */
 export interface GivenSetting {
   readonly name: string
   readonly text: string
-  /** As the user wrote it: `--port`, `TIDELOG_PORT`, `port in tidelog.conf, line 3`. */
+  /** The origin, as the user wrote it: `--port`, `TIDELOG_PORT`, `port in tidelog.conf, line 3`. */
   readonly place: string
   /**
-   * Kafka's name for it, which releases before clusters passed over: where it cannot be followed and this node is by itself, it is
-   * passed over still.
+   * True if the setting was given under Kafka's name, which releases before clustering ignored. A standalone node still
+   * ignores it if it cannot be honored.
    */
   readonly isKafkas?: true
 }
 
-/** Everything that is worth saying about settings, a sentence each, so that it is said at once. */
+/** Collects all problems with the settings, one sentence each, so that they are reported together. */
 export interface Findings {
-  /** Any of these refuses the start. */
+  /** Any error fails startup. */
   readonly errors: string[]
   readonly warnings: string[]
 }
 
-/** Compose files, `--env-file` and people's habits leave quotation marks around values; no setting has any. */
+/** Strips the quotes that compose files, `--env-file` and users leave around values. No setting needs any. */
 export function withoutQuotes(text: string): string {
   return /^(["'])(.*)\1$/s.exec(text)?.[2] ?? text
 }

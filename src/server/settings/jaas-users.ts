@@ -1,6 +1,7 @@
 /**
- * The users that Kafka's PlainLoginModule lists in `sasl.jaas.config`, as `user_NAME="PASSWORD"`. Here they become users of the cluster
- * (`auth/users.ts`), and two things differ from Kafka: a user belongs to no single listener, and the cluster's first user is a super user.
+ * The users that Kafka's PlainLoginModule lists in `sasl.jaas.config`, as `user_NAME="PASSWORD"`. They become users of
+ * the cluster (`auth/users.ts`). Two things differ from Kafka: a user is not tied to one listener, and the cluster's
+ * first user is a super user.
  */
 import type { FirstUser } from './first-user.ts'
 import type { Findings, GivenSetting } from './given-setting.ts'
@@ -10,11 +11,11 @@ import { asksLogin, type KafkaListener } from './kafka-listeners.ts'
 export const jaasConfig = 'sasl.jaas.config'
 const allowEveryone = 'allow.everyone.if.no.acl.found'
 
-/** Their users and keys are configured elsewhere, in Kafka too. */
+/** Login modules whose users and keys are configured outside the JAAS config, as in Kafka. */
 const withoutUsers: ReadonlySet<string> = new Set(['ScramLoginModule', 'OAuthBearerLoginModule'])
 
 export interface GivenJaas {
-  /** Of all places, the weakest first. */
+  /** The settings from all sources, lowest precedence first. */
   readonly settings: readonly GivenSetting[]
   readonly listeners: readonly KafkaListener[]
   readonly hasFirstUser: boolean
@@ -23,9 +24,9 @@ export interface GivenJaas {
 }
 
 export interface JaasUsers {
-  /** The one that may become a super user comes first. */
+  /** The user who may become the super user comes first. */
   readonly users: readonly FirstUser[]
-  /** Broker configs that follow from them. */
+  /** The broker configs that these users imply. */
   readonly configs: readonly GivenSetting[]
 }
 
@@ -41,7 +42,7 @@ export function readJaasUsers(
   for (const line of lines.values()) {
     const isForAll = line.name === jaasConfig
     const its = withSasl.filter(name => isForAll || line.name.startsWith(`listener.name.${name}.`))
-    // The broker would be open to every client although it was given users.
+    // Without a SASL listener, the broker would be open to every client although users are configured.
     if (withSasl.length === 0 && !line.isKafkas)
       errors.push(`${line.place}: no listener uses SASL; add SASL_SSL://:PORT to listeners, or remove ${line.name}.`)
     else if (withSasl.length === 0 && isForAll) warnings.push(`${line.place} has no effect: no listener uses SASL`)
@@ -73,7 +74,7 @@ export function readJaasUsers(
   return { users: ordered, configs: [] }
 }
 
-/** The broker's own user (`username`) first, if it is among them. */
+/** Returns the users of one JAAS config. The broker's own user (`username`) comes first if it is listed. */
 function usersIn({ text, place }: GivenSetting, errors: string[]): readonly FirstUser[] {
   const modules = parseJaas(text)
   if (modules === null) errors.push(`${place} ${jaasForm}`)

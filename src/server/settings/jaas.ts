@@ -9,15 +9,18 @@ export interface LoginModule {
   readonly options: ReadonlyMap<string, string>
 }
 
-/** The end of an error message. The value itself has passwords, and is never shown. */
+/** The end of an error message. The value itself contains passwords, and is never shown. */
 export const jaasForm = 'must have the form MODULE required NAME="VALUE" …;'
 
-/** YAML keeps the backslashes of lines that were copied from a properties file. */
+/**
+ * A backslash before whitespace is skipped, because YAML keeps the line continuations of text copied from a properties
+ * file.
+ */
 const blankOrComment = String.raw`\\?\s+|/\*[^]*?\*/|/.*`
 const value = String.raw`"(?<double>(?:[^"\\]|\\.)*)"|'(?<single>(?:[^'\\]|\\.)*)'|(?<bare>[^\s;"'][^\s;]*)`
 const token = new RegExp(String.raw`${blankOrComment}|(?<end>;)|(?<word>[^\s;=/"']+)(?:\s*=\s*(?:${value}))?`, 'gy')
 
-/** Null if the text has another form. */
+/** Returns null if the text is malformed. */
 export function parseJaas(text: string): readonly LoginModule[] | null {
   const modules: LoginModule[] = []
   let options: Map<string, string> | null = null

@@ -1,17 +1,18 @@
 /**
- * What a configuration of Kafka's means here. Most of its names are broker configs of ours, too. Some name what this broker is told
- * in another way, and some describe a cluster that there is not: whoever brings the file along has neither to delete.
+ * Translates a Kafka configuration. Most of its names are broker configs in tidelog too. Some correspond to tidelog's
+ * options, and some describe Kafka components that do not exist here. Users can bring their file without deleting
+ * either kind.
  */
 import type { Findings, GivenSetting } from './given-setting.ts'
 
-/** They describe Kafka's own processes; the last ones are of Kafka 3 and of Confluent's. */
+/** Configs that concern only Kafka's own processes. The last ones are from Kafka 3 and from Confluent. */
 const ofKafkaOnly = new RegExp(
   '^(broker\\.id|broker\\.id\\.generation\\.enable|reserved\\.broker\\.max\\.id|process\\.roles' +
     '|early\\.start\\.listeners|cluster\\.id|metric\\.reporters|kafka\\.metrics\\.reporters' +
     '|inter\\.broker\\.protocol\\.version|log\\.message\\.format\\.version|(zookeeper|confluent)\\..+)$',
 )
 
-/** The settings without those that only Kafka has, which are added to `ignored`. */
+/** Returns the settings without those that only Kafka has, whose names are added to `ignored`. */
 export function fromKafka(settings: readonly GivenSetting[], findings: Findings, ignored: string[]): GivenSetting[] {
   const textOf = (name: string) => settings.findLast(setting => setting.name === name)?.text
   const isGiven = (name: string) => textOf(name) !== undefined
@@ -31,7 +32,7 @@ export function fromKafka(settings: readonly GivenSetting[], findings: Findings,
       case 'node.id':
         return isGiven('node-id') ? [] : [{ name: 'node-id', text, place, isKafkas: true }]
       case 'controller.quorum.voters':
-        // One voter is this node itself.
+        // A single voter is this node itself, which is then standalone.
         if (!text.includes(',')) ignored.push(name)
         return isGiven('peers') || !text.includes(',') ? [] : [{ name: 'peers', text, place, isKafkas: true }]
       default:

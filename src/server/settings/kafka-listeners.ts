@@ -1,7 +1,7 @@
 /**
- * Listeners as Kafka names them: `listeners=INSIDE://:9092,OUTSIDE://0.0.0.0:9094`, what each of them speaks
- * (`listener.security.protocol.map`), and what its clients are told to connect to (`advertised.listeners`). The options `--host`,
- * `--port` and `--advertise` are the short way, and win over what a file says of the first listener.
+ * Parses listeners in Kafka's syntax: `listeners=INSIDE://:9092,OUTSIDE://0.0.0.0:9094`, their protocols
+ * (`listener.security.protocol.map`), and their advertised addresses (`advertised.listeners`). The options `--host`,
+ * `--port` and `--advertise` are a shorthand, and override a config file's values for the first listener.
  */
 
 import { type Address, addressText, isLoopback } from '../../platform/sockets/address.ts'
@@ -14,26 +14,32 @@ export const securityProtocols = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SS
 export type SecurityProtocol = (typeof securityProtocols)[number]
 
 export interface KafkaListener {
-  /** As Kafka has it, in capitals. Nodes of a cluster tell each client the addresses of the listener by which it came. */
+  /**
+   * In uppercase, as in Kafka. Each client is sent the addresses that the nodes have for the listener through which it
+   * connected.
+   */
   readonly name: string
   readonly protocol: SecurityProtocol
   readonly host: string
-  /** 0 for a free one. */
+  /** 0 selects any free port. */
   readonly port: number
-  /** What clients are told to connect to; null for the address that each of them came by. */
+  /** The advertised address. Null to advertise the address that each client connected to. */
   readonly advertise: Address | null
-  /** Null: in clear text. */
+  /** Null for plaintext. */
   readonly tls: TlsSettings | null
-  /** Whether its clients show certificates. Who logs in is not asked for one, as with Kafka, unless that was said for this listener. */
+  /**
+   * Whether clients present certificates. As in Kafka, a SASL listener requests none unless that is configured for this
+   * very listener.
+   */
   readonly clientAuth: ClientAuth
-  /** By which clients may log in; null for those of the whole broker. */
+  /** The enabled SASL mechanisms. Null to use the broker-wide ones. */
   readonly mechanisms: readonly SaslMechanism[] | null
 }
 
 export const usesTls = (protocol: SecurityProtocol) => protocol === 'SSL' || protocol === 'SASL_SSL'
 export const asksLogin = (protocol: SecurityProtocol) => protocol === 'SASL_PLAINTEXT' || protocol === 'SASL_SSL'
 
-/** The settings that say it, none of which is an option of ours. */
+/** The broker configs that define listeners. None of them is a command-line option. */
 export const listenerConfigs = [
   'listeners',
   'advertised.listeners',
@@ -44,19 +50,22 @@ export type ListenerConfig = (typeof listenerConfigs)[number]
 
 export interface GivenListeners {
   readonly find: (name: ListenerConfig) => GivenSetting | undefined
-  /** Of the short way, where it is given and not weaker. */
+  /**
+   * The values of `--host`, `--port` and `--advertise`. Each is null if it is not given, or comes from a
+   * lower-precedence source than Kafka's config.
+   */
   readonly host: string | null
   readonly port: number | null
   readonly advertise: Address | null
-  /** Everybody who reaches this machine may come in. */
+  /** `--insecure-listen`: any client that reaches this machine may connect. */
   readonly insecureListen: boolean
   readonly ownOf: (listener: string) => OwnSettings
 }
 
 export interface ReadListeners {
-  /** Null where `listeners` is not given: the short way is all there is. */
+  /** Null if `listeners` is not set, so that only `--host` and `--port` apply. */
   readonly listeners: readonly KafkaListener[] | null
-  /** What clients of the first one are told. */
+  /** The advertised address of the first listener. */
   readonly advertise: Address | null
   readonly errors: readonly string[]
   readonly warnings: readonly string[]
@@ -119,7 +128,10 @@ export function readKafkaListeners(given: GivenListeners): ReadListeners {
   return { listeners, advertise: listeners[0]?.advertise ?? null, errors, warnings }
 }
 
-/** Null where other machines would be let in without being asked who they are: that takes more than a line that comes with Kafka. */
+/**
+ * Returns the host to bind, or null if that would admit other machines without authentication. A line from Kafka's
+ * default config is not enough to allow that.
+ */
 function hostOf({ host }: Address, mayBeReached: boolean): string | null {
   if (isLoopback(host)) return host
   return mayBeReached ? host || '0.0.0.0' : null
@@ -140,15 +152,16 @@ function readProtocols(setting: GivenSetting | undefined, errors: string[]): Rea
 }
 
 /**
- * As it is given, also on loopback, where it may be a tunnel's or a proxy's. The exception is a loopback address with the listener's own
- * port, when `--port` has moved the listener or the system picks its port: nothing would answer there.
+ * Returns the advertised address as configured, even a loopback one, which may belong to a tunnel or a proxy. The
+ * exception is a loopback address with the listener's configured port, if `--port` has moved the listener or the system
+ * picks its port. Nothing would listen there, so the result is null.
  */
 function toldAt(advertised: Address | null, listedPort: number, port: number): Address | null {
   const isOwn = advertised !== null && isLoopback(advertised.host) && advertised.port === listedPort
   return isOwn && (port !== listedPort || port === 0) ? null : advertised
 }
 
-/** By the listener's name. */
+/** Returns the advertised addresses by listener name. */
 function readAdvertised(
   setting: GivenSetting | undefined,
   controllers: readonly string[],
@@ -161,7 +174,7 @@ function readAdvertised(
   return new Map(known.map(({ name, host, port }) => [name, { host, port }]))
 }
 
-/** Or what is wrong, as the end of a sentence. */
+/** For an invalid list, returns the problem as the end of a sentence. */
 function parseListeners(text: string): readonly (Address & { readonly name: string })[] | string {
   const matches = items(text).map(item => /^([\w.-]+):\/\/(.*):(\d{1,5})$/.exec(item))
   const listeners = matches.flatMap(match => {
@@ -174,7 +187,7 @@ function parseListeners(text: string): readonly (Address & { readonly name: stri
   return listeners
 }
 
-/** As tools are told of it. */
+/** Formats a listener as admin tools see it in the broker's configs. */
 export function listenerText({ name, host, port }: Pick<KafkaListener, 'name' | 'host' | 'port'>): string {
   return `${name}://${addressText({ host, port })}`
 }

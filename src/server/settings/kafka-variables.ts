@@ -1,7 +1,7 @@
 /**
- * The variables that configure Kafka's container images, so that a compose file made for one of them starts tidelog as well. In Apache's and
- * Confluent's, KAFKA_LOG_RETENTION_MS is `log.retention.ms`; two underscores stand for one, three for a hyphen. Bitnami's has the prefix
- * KAFKA_CFG_.
+ * Reads the variables that configure Kafka's container images, so that a compose file written for one of them also
+ * starts tidelog. In Apache's and Confluent's images, KAFKA_LOG_RETENTION_MS is `log.retention.ms`. Two underscores
+ * stand for one underscore, and three for a hyphen. Bitnami's image uses the prefix KAFKA_CFG_.
  */
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Findings, type GivenSetting, unknownName, withoutQuotes } from './given-setting.ts'
@@ -9,11 +9,11 @@ import { isOfListener, listenerSettingIn } from './listener-settings.ts'
 
 const prefix = 'KAFKA_'
 const bitnamiPrefix = 'KAFKA_CFG_'
-/** For the JVM and the scripts around Kafka. */
+/** Variables for the JVM and Kafka's start scripts, which are not configs. */
 const ofItsScripts =
   /^KAFKA_(VERSION|HOME|HEAP_OPTS|OPTS|JMX_\w+|JVM_PERFORMANCE_OPTS|GC_LOG_OPTS|(TOOLS_)?LOG4J_\w+|CLUSTER_ID|SSL_\w+_CREDENTIALS)$/
 
-/** Variables that the images' scripts turn into a config: its name, and what they put before the value. */
+/** Variables that the images' scripts turn into a config, with the config's name and a prefix for the value. */
 const aliases: ReadonlyMap<string, readonly [name: string, before: string]> = new Map([
   ['KAFKA_SSL_KEYSTORE_FILENAME', ['ssl.keystore.location', '/etc/kafka/secrets/']],
   ['KAFKA_SSL_TRUSTSTORE_FILENAME', ['ssl.truststore.location', '/etc/kafka/secrets/']],
@@ -24,7 +24,7 @@ const aliases: ReadonlyMap<string, readonly [name: string, before: string]> = ne
 const usersVariable = 'KAFKA_CLIENT_USERS'
 const passwordsVariable = 'KAFKA_CLIENT_PASSWORDS'
 
-/** The weakest first. Variables for the JVM and the scripts are added to `foreign`. */
+/** Returns the settings, lowest precedence first. Variables for the JVM and the scripts are added to `foreign`. */
 export function kafkaVariables(
   environment: readonly (readonly [string, string | undefined])[],
   foreign: string[],
@@ -57,7 +57,7 @@ function settingName(variable: string): string {
   return ofListener ?? bare.toLowerCase().replaceAll(/_{1,3}/g, underscores => separators[underscores] as string)
 }
 
-/** As the JAAS line that Bitnami's image makes of them. */
+/** Turns Bitnami's user and password variables into the JAAS config that its image would generate. */
 function bitnamiUsers(given: ReadonlyMap<string, string>, errors: string[]): GivenSetting[] {
   const listIn = (variable: string) => given.get(variable)?.match(/[^\s,;]+/g) ?? []
   const [users, passwords] = [listIn(usersVariable), listIn(passwordsVariable)]
@@ -70,8 +70,8 @@ function bitnamiUsers(given: ReadonlyMap<string, string>, errors: string[]): Giv
 }
 
 /**
- * Without Kafka's variables that name no setting: Kafka ignores those, so they are only warned of. A misspelled security setting is an
- * error, since its author relies on it.
+ * Drops Kafka variables that name no setting. Kafka ignores those, so they only cause a warning. A misspelled security
+ * setting is an error, because the operator relies on it.
  */
 export function withoutUnknownVariables(
   settings: readonly GivenSetting[],
@@ -91,11 +91,12 @@ export function withoutUnknownVariables(
 }
 
 /**
- * Without `listeners`, the images of Apache and Confluent listen on every advertised port. `given` are the settings of all places, the
- * weakest first.
+ * Derives listeners from KAFKA_ADVERTISED_LISTENERS. Without `listeners`, the images of Apache and Confluent listen on
+ * every advertised port. `given` has the settings from all sources, lowest precedence first.
  *
- * A single listener only gives its port to the default listener, unless its protocol is the only thing that protects it: the default
- * listener asks for TLS and SASL as soon as there are a certificate and users, and a named PLAINTEXT listener never does.
+ * A single advertised listener only sets the port of the default listener, unless its protocol is the only thing that
+ * protects it. The default listener is safer: it requires TLS and SASL as soon as there are a certificate and users,
+ * which a named PLAINTEXT listener never does.
  */
 export function derivedListeners(given: readonly GivenSetting[]): GivenSetting[] {
   const find = (name: string) => given.findLast(setting => setting.name === name)

@@ -1,6 +1,6 @@
 /**
- * What a listener has of its own, as Kafka writes it: `listener.name.outside.ssl.keystore.location`. It wins over what holds for all of
- * them; a certificate or an authority of its own takes the place of the others' whole.
+ * Per-listener settings in Kafka's syntax, such as `listener.name.outside.ssl.keystore.location`. They override the
+ * broker-wide settings. A listener's own keystore or truststore replaces the broker-wide one entirely.
  */
 import { parseBrokerConfigs } from '../../config/configs.ts'
 import type { SaslMechanism } from '../../security/authentication.ts'
@@ -8,11 +8,11 @@ import type { GivenSetting } from './given-setting.ts'
 import { readTls, type TlsConfig, type TlsOption, type TlsSettings, tlsConfigs } from './tls-settings.ts'
 
 export interface OwnSettings {
-  /** Null: there is no certificate for it. */
+  /** Null if the listener has no certificate. */
   readonly tls: TlsSettings | null
-  /** Whether it was said for this very listener who shows a certificate. */
+  /** Whether `ssl.client.auth` is set for this listener specifically. */
   readonly hasOwnClientAuth: boolean
-  /** By which clients may log in. */
+  /** The listener's SASL mechanisms. Null to use the broker-wide ones. */
   readonly mechanisms: readonly SaslMechanism[] | null
 }
 
@@ -23,7 +23,10 @@ const mechanismsConfig = 'sasl.enabled.mechanisms'
 const jaasConfigs = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer'].map(each => `${each}.sasl.jaas.config`)
 const suffixes: readonly string[] = [...tlsConfigs, mechanismsConfig, ...jaasConfigs]
 
-/** Those that a certificate or an authority is made of, which do not mix with the ones for all. */
+/**
+ * The settings that make up a keystore, and those of a truststore. Within a group, per-listener and broker-wide values
+ * are never mixed.
+ */
 const together: readonly (readonly (TlsOption | TlsConfig)[])[] = [
   [
     'tls-cert',
@@ -38,7 +41,10 @@ const together: readonly (readonly (TlsOption | TlsConfig)[])[] = [
 
 export const isOfListener = (name: string): boolean => name.startsWith(prefix)
 
-/** LISTENER_NAME_OUTSIDE_SSL_CLIENT_AUTH as a setting; undefined for what is none. */
+/**
+ * Converts a variable such as LISTENER_NAME_OUTSIDE_SSL_CLIENT_AUTH to its setting's name. Returns undefined for any
+ * other variable.
+ */
 export function listenerSettingIn(variable: string): string | undefined {
   const asVariable = (name: string) => name.toUpperCase().replaceAll(/[.-]/g, '_')
   const begin = asVariable(prefix)
@@ -48,7 +54,10 @@ export function listenerSettingIn(variable: string): string | undefined {
   return listener === '' ? undefined : `${prefix}${listener.toLowerCase()}.${suffix}`
 }
 
-/** Adds what no listener has of its own to `errors`, and gives the names of the listeners that are spoken of. */
+/**
+ * Returns the names of the listeners that have settings of their own. Adds an error for each setting that cannot be set
+ * per listener.
+ */
 export function listenersNamedIn(settings: readonly GivenSetting[], errors: string[]): ReadonlySet<string> {
   const names = settings.flatMap(({ name, place }) => {
     if (!isOfListener(name)) return []
@@ -63,7 +72,7 @@ export function listenersNamedIn(settings: readonly GivenSetting[], errors: stri
   return new Set(names)
 }
 
-/** `tls` is that of all listeners. */
+/** `tls` has the broker-wide TLS settings. */
 export function ownSettingsOf(listener: string, find: Find, tls: TlsSettings | null, errors: string[]): OwnSettings {
   const own = (name: string) => find(`${prefix}${listener.toLowerCase()}.${name}`)
   const isReplaced = (name: string) =>

@@ -1,10 +1,16 @@
-/** The defaults of the configs that size buffers, where a memory limit has no room for the usual ones (`base/memory-budget.ts`). */
+/**
+ * Smaller defaults for the configs that size buffers, for a memory limit that is too low for the usual defaults
+ * (`base/memory-budget.ts`).
+ */
 import { withinBudget } from '../../base/memory-budget.ts'
 import type { GivenSetting } from './given-setting.ts'
 
 const mib = 2 ** 20
 
-/** Sizes in mebibytes. `isDivided`: shards divide it among them later, whoever has set it. */
+/**
+ * Sizes are in mebibytes. With `isDivided`, the value is later divided among the shards, whether it is a default or was
+ * set by the operator.
+ */
 const sized = [
   { name: 'tidelog.log.cache.bytes', use: 'logCache', usual: 256, min: 8, isDivided: true },
   { name: 'tidelog.request.budget.bytes', use: 'requests', usual: 128, min: 8, isDivided: true },
@@ -14,7 +20,10 @@ const sized = [
   { name: 'tidelog.store.shared.bytes', use: 'journal', usual: 128, min: 2, isDivided: false },
 ] as const
 
-/** Settings that count where nobody said otherwise. `limitBytes` is for all `shards` together; it is 0, or larger than any machine, where there is no limit. */
+/**
+ * Returns defaults, which any explicit setting overrides. `limitBytes` is for all `shards` together. Without a limit it
+ * is 0, or larger than any machine's memory.
+ */
 export function withinMemory(limitBytes: number, shards = 1): GivenSetting[] {
   const place = `memory limit of ${Math.floor(limitBytes / mib)} MiB`
   return sized.flatMap(({ name, use, usual, min, isDivided }) => {

@@ -1,20 +1,20 @@
-/** The options of a start: their names, defaults and help. `settings.ts` reads their values. */
+/** The options for starting a broker: their names, defaults and help. `settings.ts` reads their values. */
 
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace'] as const
 
 export interface OptionDefinition {
   readonly name: string
-  /** What stands for the value in the help; null for a switch. */
+  /** The placeholder for the value in the help. Null for a switch. */
   readonly value: string | null
   /** The option may also be given without its value. */
   readonly isValueOptional?: boolean
   readonly default: string | null
-  /** Never a flag: everybody on the machine may see those. */
+  /** The option is never accepted as a flag, because every user on the machine can see command lines. */
   readonly isSecret?: boolean
   readonly help: string
 }
 
-/** Every option but the broker configs, in the order of the help. */
+/** Every option except the broker configs, in the order of the help. */
 export const optionTable = [
   {
     name: 'data-dir',

@@ -1,10 +1,10 @@
 /**
- * What a user may set, from four places: a flag wins over the environment, that over the file, that over the default.
- * Names are the same everywhere: `--data-dir`, `TIDELOG_DATA_DIR`, `data-dir` in the file. Broker configs have Kafka's own
- * names: `--set log.retention.ms=1000`, `TIDELOG_LOG_RETENTION_MS`, `log.retention.ms` in the file.
+ * Reads the settings from four sources. A flag overrides the environment, which overrides the file, which overrides the
+ * default. Names are the same everywhere: `--data-dir`, `TIDELOG_DATA_DIR`, `data-dir` in the file. Broker configs have
+ * Kafka's own names: `--set log.retention.ms=1000`, `TIDELOG_LOG_RETENTION_MS`, `log.retention.ms` in the file.
  *
- * A name that nothing knows is an error: a setting that is silently ignored is found out in production. What others put into the
- * environment, and what only Kafka has, is warned of instead.
+ * An unknown name is an error, because a silently ignored setting would be discovered only in production. Variables
+ * from other software, and settings that only Kafka has, cause a warning instead.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -38,9 +38,9 @@ export interface SettingSources {
   readonly flags: ReadonlyMap<string, readonly string[]>
   readonly environment: Readonly<Record<string, string | undefined>>
   readFile(path: string): Uint8Array
-  /** What the process may take, where something bounds it. */
+  /** The process's memory limit, if it has one. */
   readonly memoryLimitBytes?: number
-  /** For a shard: how many share that limit. */
+  /** For a shard: how many shards share that limit. */
   readonly shards?: number
 }
 
@@ -55,7 +55,7 @@ All configs are listed in docs/configs.md.`
 type OptionName = (typeof optionTable)[number]['name']
 const optionNames: ReadonlySet<string> = new Set(optionTable.map(option => option.name))
 
-/** Throws `CONFIG` with everything that is wrong, on one line. */
+/** Throws `CONFIG` with all errors on one line. */
 export function readSettings(sources: SettingSources): { readonly settings: Settings; readonly warnings: string[] } {
   const findings: Findings = { errors: [], warnings: [] }
   const ignored: string[] = []
@@ -89,9 +89,12 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
   return { settings, warnings: findings.warnings }
 }
 
-/** The store has the name of a broker config, too, under which tools show it. */
+/** The broker config that is an alias for `--store`. Admin tools show the store under this name. */
 const storeConfig = 'tidelog.store.url'
-/** Broker configs that say where and how this process listens: they are read here, and tools are told what became of them. */
+/**
+ * Broker configs that say where and how this process listens. They are interpreted here, and admin tools see their
+ * effective values.
+ */
 const ownConfigs: ReadonlySet<string> = new Set([storeConfig, jaasConfig, ...listenerConfigs, ...tlsConfigs])
 const isOwn = (name: string) => ownConfigs.has(name) || isOfListener(name)
 
@@ -118,9 +121,11 @@ function readConfigFile(path: string, { readFile }: SettingSources, findings: Fi
   }
 }
 
-// Meaning.
+// Interpreting the settings.
 
-/** The places come strongest first. Null when something is wrong, which is added to the findings. */
+/**
+ * `places` has the sources, highest precedence first. Returns null if there are errors, which are added to `findings`.
+ */
 function interpret(
   places: readonly (readonly GivenSetting[])[],
   findings: Findings,
@@ -142,7 +147,10 @@ function interpret(
   }
   const host = read('host', parseHost)
   const insecureListen = read('insecure-listen', parseSwitch)
-  /** What was said at a place that is stronger than that of Kafka's name for it, or at the same. */
+  /**
+   * Returns an option's value only if its source has at least the precedence of the corresponding Kafka config's
+   * source.
+   */
   const beside = <T>(kafkas: ListenerConfig, name: OptionName, value: T | undefined): T | null => {
     const rankOf = (name: string) => places.findIndex(place => place.some(setting => setting.name === name))
     const isWeaker = rankOf(kafkas) >= 0 && rankOf(name) > rankOf(kafkas)
@@ -226,7 +234,7 @@ function interpret(
   }
   if (cluster?.join !== undefined && settings.restore !== false)
     errors.push('--restore brings a cluster back, and --join needs one that runs; leave out one of them.')
-  // Nothing else tells a new node's certificate from a client's.
+  // Without the secret, a joining node's certificate could not be distinguished from a client's.
   if (cluster?.join !== undefined && cluster.secret === null && tls?.authorities != null && errors.length === 0)
     errors.push("--join with TLS needs the cluster's secret; add --cluster-secret-file FILE.")
   const hasStore = settings.store !== null && settings.store.kind !== 'off'
@@ -254,7 +262,7 @@ function interpret(
   return { ...(settings as Omit<Settings, 'broker'>), broker, ...(jaas.users.length > 0 && { jaasUsers: jaas.users }) }
 }
 
-/** Why a node does not start, with what would make it safe. */
+/** The error for a node that would be open to any client, with the ways to secure it. */
 export function openToAll(host: string, isInCluster: boolean): string {
   const how = isInCluster
     ? "--tls-cert FILE, --tls-key FILE and --tls-ca FILE ('tidelog certs node HOST' creates them), and --first-user-file FILE with NAME:PASSWORD."
@@ -266,7 +274,10 @@ export function openToAll(host: string, isInCluster: boolean): string {
   )
 }
 
-/** Names for where the certificate goes, of a node by itself that has users and was given none; null for all others. */
+/**
+ * Returns the settings for the paths of a self-generated certificate, for a standalone node that has users but no
+ * configured certificate. Returns null for all other nodes.
+ */
 function ownCertificateOf(
   find: (name: OptionName | ListenerConfig | TlsConfig) => GivenSetting | undefined,
   dataDir: string,
@@ -298,7 +309,7 @@ function isThere(path: string, readFile: SettingSources['readFile']): boolean {
   }
 }
 
-/** Unlike with other settings, the text is not repeated: it may hold what nobody shall read in a log. */
+/** Unlike other errors, this one does not quote the value, which may hold a secret. */
 function readStore(given: GivenSetting | undefined, errors: string[]): StorePlace | null {
   if (given === undefined) return null
   const place = parseStorePlace(given.text)
@@ -326,7 +337,8 @@ function readBrokerConfigs(places: readonly (readonly GivenSetting[])[], errors:
     .flatMap(setting => (setting.name === 'set' ? assignment(setting, errors) : [setting]))
   const all = parseBrokerConfigs(configs.map(({ name, text }) => [name, text]))
   if (all.ok) return all.value
-  // Once more one by one, to say where each is; what is left is wrong with several together.
+  // Parse the configs again one by one, to report the origin of each error. If none fails alone, the error is in their
+  // combination.
   const single = configs.flatMap(({ name, text, place }) => {
     const one = parseBrokerConfigs([[name, text]])
     return one.ok ? [] : one.errors.map(error => `${place}: ${error}`)
@@ -343,7 +355,7 @@ function assignment({ text, place }: GivenSetting, errors: string[]): GivenSetti
   return []
 }
 
-/** Why a text is no value for its setting, as the end of a sentence. */
+/** Why a text is not a valid value for its setting, as the end of a sentence. */
 class Problem {
   readonly sentence: string
   constructor(sentence: string) {
@@ -376,7 +388,7 @@ function parsePeerPort(text: string): number | Problem {
   return port === 0 ? new Problem('must be a port that the other nodes know') : port
 }
 
-/** What editors leave around the text does not count. */
+/** Reads the cluster secret from a file, ignoring surrounding whitespace. */
 function parseSecret(path: string, readFile: SettingSources['readFile']): Buffer | Problem {
   try {
     const secret = Buffer.from(Buffer.from(readFile(path)).toString('latin1').trim(), 'latin1')

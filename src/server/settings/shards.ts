@@ -1,9 +1,10 @@
 /**
- * A machine of several nodes, one for each core, behind one set of settings (`--shards N`). Each shard is a node of an ordinary cluster;
- * what is its own follows from the machine's settings by one rule: numbers and ports are a hundred above those of the shard before.
+ * Runs several nodes on one machine, one for each core, from one set of settings (`--shards N`). Each shard is a node
+ * of an ordinary cluster. Its node id and its ports are 100 above those of the previous shard.
  *
- * The first keeps its data where a node by itself has it, the others in folders in there. So a directory needs no change to become a
- * machine's, and no program takes the directory of several for an empty one. With several `--data-dir`, each has one of those instead.
+ * The first shard keeps its data where a standalone broker does, and the others use subfolders. So a standalone
+ * broker's directory needs no change for shards, and no program mistakes a sharded directory for an empty one. With
+ * several `--data-dir`, each shard has one of those instead.
  */
 import { join } from 'node:path'
 import type { NodeId } from '../../base/ids.ts'
@@ -15,27 +16,30 @@ import { type ClusterSettings, ownAddress } from './cluster-settings.ts'
 import { shardVariable } from './environment.ts'
 import type { DoorPort, Settings } from './types.ts'
 
-/** Each has a vote in the metadata's Raft group. */
+/** Limited because each shard is a member of the metadata's Raft group. */
 export const shardsMax = 16
 const stride = 100
 const portMax = 65_535
 
-/** The machine as each of its shards is told of it. */
+/** The description of the machine that each of its shards receives. */
 export interface Machine {
-  /** The number of the first shard. */
+  /** The node id of the first shard. */
   readonly nodeId: number
-  /** Where the shards reach each other, by shard; nobody else does. */
+  /** The inter-node port of each shard. Only the other shards use them. */
   readonly peerPorts: readonly number[]
-  /** Known to this machine's shards alone, and for one run: whoever reaches those ports would read and write everything. */
+  /**
+   * Known only to this machine's shards, and new for each run. Without it, any process that reaches those ports could
+   * read and write everything.
+   */
   readonly secret: string
 }
 
-/** A shard is told of its machine, and which of it it is, from 0 on. */
+/** A shard's machine and its zero-based index on that machine. */
 export interface ShardPlace extends Machine {
   readonly index: number
 }
 
-/** Null for a process that is no shard. */
+/** Returns null if this process is not a shard. */
 export function shardPlaceIn(environment: Readonly<Record<string, string | undefined>>): ShardPlace | null {
   const text = environment[shardVariable]
   return text === undefined ? null : (JSON.parse(text) as ShardPlace)
@@ -43,7 +47,7 @@ export function shardPlaceIn(environment: Readonly<Record<string, string | undef
 
 export const environmentOfShard = (place: ShardPlace) => ({ [shardVariable]: JSON.stringify(place) })
 
-/** What the shard with that index is started with. */
+/** Derives the settings of the shard with this index. */
 export function settingsOfShard(settings: Settings, { index, ...machine }: ShardPlace): Settings {
   const raised = (port: number) => (port === 0 ? 0 : port + index * stride)
   const raisedAddress = (address: Address | null) => address && { ...address, port: raised(address.port) }
@@ -64,9 +68,9 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
     textPort: raisedDoor(settings.textPort),
     httpPort: raisedDoor(settings.httpPort),
     ...(settings.metricsPort && { metricsPort: raisedDoor(settings.metricsPort) }),
-    // The cluster comes back with the first, and the others join it: their directories are empty.
+    // Only the first shard restores the cluster. The others join it with empty directories.
     restore: index === 0 && settings.restore,
-    // All show the one that was made before they were started.
+    // All shards use the certificate that was generated before they were started.
     makesCertificate: false,
     broker: brokerOfShard(settings, machine.peerPorts.length),
   }
@@ -89,7 +93,7 @@ function ofOwnCluster(machine: Machine, index: number): Membership {
   }
 }
 
-/** With `--join`, each shard joins by itself. The cluster gives the ids, unless the first one is given. */
+/** With `--join`, each shard joins independently. The cluster assigns the ids, unless the first one is configured. */
 function ofJoined({ nodeId: given }: Settings, cluster: ClusterSettings, index: number): Membership {
   const raised = (address: Address) => ({ ...address, port: address.port + index * stride })
   const nodeId = given === null ? cluster.nodeId : nodeIdOf(given, index)
@@ -102,20 +106,23 @@ function ofJoined({ nodeId: given }: Settings, cluster: ClusterSettings, index: 
 
 const nodeIdOf = ({ nodeId }: Pick<Machine, 'nodeId'>, index: number) => (nodeId + index * stride) as NodeId
 
-/** The id of the first shard, by that of another. */
+/** Derives the first shard's node id from another shard's id and index. */
 export const firstNodeIdOf = (shard?: { readonly nodeId: number; readonly index: number }) =>
   shard && shard.nodeId - shard.index * stride
 
 export const dataDirOf = (dataDir: string, index: number) => (index === 0 ? dataDir : join(dataDir, folderOf(index)))
 const folderOf = (index: number) => `shard-${index + 1}`
 
-/** Of a name in a data directory: how many shards a machine has that has a shard with this folder; null for anything else. */
+/**
+ * For a shard's folder name, returns the number of shards that the machine must at least have. Returns null for any
+ * other name.
+ */
 export function shardsWith(name: string): number | null {
   const [, number] = /^shard-([1-9]\d?)$/.exec(name) ?? []
   return number === undefined ? null : Number(number)
 }
 
-/** Copies on the same disk protect against nothing: one is enough unless somebody says otherwise. */
+/** Replicas on the same disk protect against nothing, so the default replication factor is 1. */
 const oneCopy = {
   'default.replication.factor': '1',
   'offsets.topic.replication.factor': '1',
@@ -123,7 +130,7 @@ const oneCopy = {
   'transaction.state.log.min.isr': '1',
 }
 
-/** Memory is the machine's, and each shard gets its part. */
+/** Derives a shard's broker configs. The memory sizes are for the whole machine, and are divided among the shards. */
 function brokerOfShard({ broker, disks, cluster }: Settings, shards: number): BrokerConfigs {
   const { logCacheBytesMax, requestBudgetBytesMax, archive, compaction } = broker.settings
   const parts = {
@@ -141,14 +148,17 @@ function brokerOfShard({ broker, disks, cluster }: Settings, shards: number): Br
   return parsed.value
 }
 
-/** What a node by itself gets in the smallest container. */
+/** A shard's minimum share: the size that a standalone broker gets in the smallest container. */
 const partBytesMin = 8 * 2 ** 20
 
 function partOf(bytes: number, shards: number): number {
   return Math.max(Math.min(bytes, partBytesMin), Math.floor(bytes / shards))
 }
 
-/** The ports that somebody asked for; the others may be taken, and such a door stays closed. */
+/**
+ * The ports that the shard must be able to bind. A default text or HTTP port is not among them: if it is in use, that
+ * listener stays disabled.
+ */
 export function portsOfShard(settings: Settings): readonly WantedPort[] {
   const { host, port, listeners, textPort, httpPort, metricsPort, cluster } = settings
   const ports: WantedPort[] = []
@@ -161,7 +171,7 @@ export function portsOfShard(settings: Settings): readonly WantedPort[] {
   return ports.filter(({ port }) => port !== 0)
 }
 
-/** What is wrong with the ports of all shards together; null when nothing is. */
+/** Checks the ports of all shards for conflicts. Returns an error message, or null. */
 export function portsProblem(shards: readonly Settings[]): string | null {
   const takenBy = new Map<number, string>()
   for (const [index, shard] of shards.entries()) {

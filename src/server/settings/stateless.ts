@@ -1,4 +1,4 @@
-/** What cannot be combined with `--stateless`. */
+/** The defaults of `--stateless`, and the settings that cannot be combined with it. */
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { StorePlace } from '../../platform/store/place.ts'
 import type { GivenSetting } from './given-setting.ts'
@@ -13,7 +13,7 @@ interface Given {
   readonly journalDir?: string | undefined
 }
 
-/** A sentence for each. */
+/** Returns one error message for each conflicting setting. */
 export function statelessProblems({ store, shards = 1, journalDir }: Given, configs: BrokerConfigs): string[] {
   const flush = configs.given.get('tidelog.flush')
   const problems: [boolean, string][] = [

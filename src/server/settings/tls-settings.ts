@@ -1,24 +1,25 @@
 /**
- * Which certificate this node shows, and whose it believes: `--tls-cert`, `--tls-key`, `--tls-ca`, or Kafka's names for the same
- * (`ssl.keystore.*`, `ssl.truststore.*` with PEM). Only what is wrong with the words is found here; the files are read by `server/tls/credentials.ts`.
+ * The settings for this node's certificate and its trusted CAs: `--tls-cert`, `--tls-key`, `--tls-ca`, or Kafka's
+ * equivalents (`ssl.keystore.*` and `ssl.truststore.*` with PEM). Only the settings are validated here.
+ * `server/tls/credentials.ts` reads the files.
  */
 import { join } from 'node:path'
 import { type NameMapping, parseMappingRules } from '../../security/certificate-names.ts'
 import type { GivenSetting } from './given-setting.ts'
 
-/** PEM, from a file that may change, or as it is. */
+/** PEM data, either in a file that may change or inline. */
 export type Pem = { readonly file: string } | { readonly text: string }
 
 export type ClientAuth = 'none' | 'requested' | 'required'
 
 export interface TlsSettings {
-  /** With those that link it to its authority. */
+  /** The certificate, followed by any intermediate certificates. */
   readonly certificate: Pem
   readonly key: Pem
   readonly keyPassword: string | null
-  /** Who signs the certificates of clients and other nodes; null: none of them is believed. */
+  /** The CAs that sign the certificates of clients and other nodes. If null, no such certificate is trusted. */
   readonly authorities: Pem | null
-  /** Whether clients show a certificate, too. */
+  /** Whether clients present a certificate too. */
   readonly clientAuth: ClientAuth
   readonly nameOf: NameMapping
   readonly versions: { readonly min: TlsVersion; readonly max: TlsVersion }
@@ -42,7 +43,7 @@ export const tlsConfigs = [
 export type TlsOption = 'tls-cert' | 'tls-key' | 'tls-ca'
 export type TlsConfig = (typeof tlsConfigs)[number]
 
-/** Null where no certificate is given. Adds what is wrong to `errors`; keys and passwords are never repeated there. */
+/** Returns null if no certificate is configured. Adds problems to `errors`, without ever quoting keys or passwords. */
 export function readTls(
   find: (name: TlsOption | TlsConfig) => GivenSetting | undefined,
   errors: string[],
@@ -93,7 +94,7 @@ export function readTls(
   }
 }
 
-/** Of a node that makes its certificate itself: in the data directory. */
+/** The paths of a self-generated certificate, in the data directory. */
 export function ownFiles(dataDir: string) {
   const of = (name: string) => join(dataDir, 'tls', name)
   return { 'tls-cert': of('node.pem'), 'tls-key': of('node.key'), authority: of('authority.pem') }
@@ -104,7 +105,10 @@ function pemOf(file: string | undefined, text: string | undefined): Pem | null {
   return text === undefined ? null : { text: pemFrom(text) }
 }
 
-/** Settings have one line: breaks became blanks or `\n`, or went. */
+/**
+ * Restores the line breaks of inline PEM. A setting has only one line, so the breaks were replaced by spaces or `\n`,
+ * or removed.
+ */
 export function pemFrom(text: string): string {
   const blocks = text.replaceAll('\\n', '\n').matchAll(/-----BEGIN ([^-]+)-----([^-]*)-----END \1-----/g)
   return [...blocks]

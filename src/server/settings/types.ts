@@ -12,55 +12,55 @@ import type { TlsSettings } from './tls-settings.ts'
 
 export interface Settings {
   readonly dataDir: string
-  /** Left out where the journal is in the data directory. */
+  /** Undefined if the journal is in the data directory. */
   readonly journalDir?: string | undefined
-  /** The data directories of all shards, where each has a disk of its own. */
+  /** The data directories of all shards, if each has its own disk. */
   readonly disks?: readonly string[]
-  /** Null: the data directory's; a new one is of node 1. */
+  /** Null to use the data directory's id. A new directory gets id 1. */
   readonly nodeId: GivenNodeId | null
-  /** Null: this node is by itself. */
+  /** Null for a standalone broker. */
   readonly cluster: ClusterSettings | null
-  /** Left out for both roles. */
+  /** Undefined if the node has both roles. */
   readonly role?: NodeRole
-  /** How many nodes this machine has: `shards.ts` says what each of them is started with. */
+  /** The number of nodes on this machine. `shards.ts` derives the settings of each. */
   readonly shards: number
-  /** Of the doors other than Kafka's, and of that, too, unless `listeners` says more. */
+  /** The host that all listeners bind, except Kafka listeners that `listeners` configures. */
   readonly host: string
-  /** The address told to clients; null for the one that each of them connected to. */
+  /** The advertised address. Null to advertise the address that each client connected to. */
   readonly advertise: Address | null
   readonly port: number
-  /** Kafka's listeners; null for one, by host, port and advertised address. */
+  /** The Kafka listeners. Null for a single listener that is defined by `host`, `port` and `advertise`. */
   readonly listeners: readonly KafkaListener[] | null
-  /** Null: this node has no certificate, and speaks in clear text. */
+  /** Null if this node has no certificate and uses plaintext. */
   readonly tls: TlsSettings | null
-  /** Whether the start makes that certificate. */
+  /** Whether the node generates that certificate at startup. */
   readonly makesCertificate: boolean
-  /** Null: the door stays closed. */
+  /** Null if the listener is disabled. */
   readonly textPort: DoorPort | null
   readonly httpPort: DoorPort | null
-  /** Left out unless it is set. */
+  /** Undefined unless it is set. */
   readonly metricsPort?: DoorPort | null
-  /** Names by which HTTP may be asked, besides those of loopback, the host and the advertised one. */
+  /** Host names that the HTTP listener accepts, besides loopback names, `host` and the advertised host. */
   readonly httpNames: readonly string[]
-  /** Left out for `local`. */
+  /** Undefined means `local`. */
   readonly httpWrites?: HttpWrites
-  /** Left out for `on`. */
+  /** Undefined means `on`. */
   readonly console?: ConsoleMode
-  /** Made at the start where he is not there yet, as a super user. */
+  /** A super user that is created at startup if it does not exist yet. */
   readonly firstUser: FirstUser | null
-  /** Made or updated at the start; left out if `sasl.jaas.config` lists none. */
+  /** Users that are created or updated at startup. Undefined if `sasl.jaas.config` lists none. */
   readonly jaasUsers?: readonly FirstUser[]
   readonly insecureListen: boolean
   readonly acceptDataLoss: boolean
-  /** Null: none was named. */
+  /** Null if no object store is configured. */
   readonly store: StorePlace | null
-  /** An empty data directory is filled from the store. */
+  /** Whether to fill an empty data directory from the object store. A string selects the cluster. */
   readonly restore: boolean | ClusterName
-  /** The cluster's history in the store goes on from here, whoever else seems to be alive. */
+  /** Whether this node takes over the cluster's object store, even if another instance seems to be running. */
   readonly takeOver: boolean
-  /** The object store has everything, and the data directory may be lost. Left out for false. */
+  /** The object store has all data, and the data directory may be lost. Undefined means false. */
   readonly isStateless?: boolean
-  /** The folder of a volume for the journals of diskless topics; left out where they are in the store. */
+  /** The folder of a volume for the journals of diskless topics. Undefined if they are in the object store. */
   readonly journalStore?: string | undefined
   readonly logLevel: LogLevel
   readonly broker: BrokerConfigs
@@ -83,11 +83,11 @@ export interface GivenNodeId {
   readonly isRequired: boolean
 }
 
-/** Where a door other than Kafka's listens. */
+/** The port of a listener other than Kafka's. */
 export interface DoorPort {
   /** 0 for a free one. */
   readonly port: number
-  /** Somebody asked for this very port: that it is taken is an error then. */
+  /** Whether the operator set this port explicitly. It is then an error if the port is in use. */
   readonly isGiven: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * Who a client of the text protocol is. Where there are users, its first line is `AUTH user password`; a certificate, or the login with which
- * a WebSocket was opened, does as well.
+ * Authenticates clients of the text protocol. If there are users, a client's first line must be `AUTH user password`. A
+ * client certificate, or the credentials of the WebSocket upgrade request, work too.
  */
 import type { TextReply } from '../../broker/text/text-service.ts'
 import { AuthenticationFailed, type Authenticator } from '../../security/authentication.ts'
@@ -10,7 +10,7 @@ import type { WatchClient } from './connection.ts'
 
 export interface TextClientParts {
   readonly authenticator: Authenticator
-  /** Answers one command. It has begun when the call returns. */
+  /** Executes one command. The command has started by the time the call returns. */
   readonly run: (content: TextContent, caller: Caller, watch: WatchClient) => Promise<TextReply>
 }
 
@@ -30,7 +30,7 @@ export class TextClient {
     return isStranger(this.#visitor, this.#parts.authenticator)
   }
 
-  /** Why it may not go on; null when it may. */
+  /** Why the connection must be closed, or null if it may continue. */
   get whyOver(): string | null {
     const { login } = this.#visitor
     const isOver = login !== null && !this.#parts.authenticator.isStillValid(login)
@@ -44,7 +44,8 @@ export class TextClient {
       return this.#logIn(user, password)
     }
     if (this.isGuest && 'text' in content) return needsLogin
-    // The connection closes soon, but commands may have waited behind another, or for a record.
+    // Check the credentials before and after the command. The connection closes soon anyway, but a command may have
+    // waited behind another, or for a record.
     if (this.whyOver !== null) return loginOver
     const reply = await run(content, this.#visitor, watch)
     if (reply.settled === undefined || this.whyOver === null) return reply

@@ -1,4 +1,4 @@
-/** The text protocol as a service of connections: commands in their order, replies as frames or lines. */
+/** The text protocol as a `Service` of connections. It runs commands in order, and sends replies as frames or lines. */
 
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { TextReply } from '../../broker/text/text-service.ts'
@@ -7,17 +7,20 @@ import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from
 import { CommandTurns } from '../net/command-order.ts'
 import type { SentAnswer, Service } from '../net/connection.ts'
 
-/** Calls back if the client goes while a command waits. Returns the function that ends the watch. */
+/** Calls `onGone` if the client disconnects while a command waits. Returns the function that ends the watch. */
 export type WatchClient = (onGone: () => void) => () => void
 
-/** `echo TAKE … | nc` ends its input right behind the command, and still wants the reply. A later end means that the client is gone. */
+/**
+ * `echo TAKE … | nc` ends its input right after the command, and still expects the reply. A later end of input means
+ * that the client has disconnected.
+ */
 const endOfInputMsMax = 250
 
-/** One client, as it is served. */
+/** One connected client of the text protocol. */
 export interface ServedClient {
-  /** Answers one command. It has begun when the call returns. */
+  /** Executes one command. The command has started by the time the call returns. */
   run(content: TextContent, watch: WatchClient): Promise<TextReply>
-  /** Whether it has yet to log in. */
+  /** Whether the client still has to authenticate. */
   readonly isGuest?: boolean
   readonly whyOver?: string | null
 }
@@ -41,7 +44,10 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
   }
 }
 
-/** Those may be under way side by side: each has its place in its topic when it has begun. */
+/**
+ * Whether the command appends a record. Such commands may run concurrently, because each one's order in its topic is
+ * fixed when it starts.
+ */
 export function isPut(content: TextContent): boolean {
   return 'text' in content && (content.text.startsWith('PUT ') || content.text.startsWith('LATER '))
 }
@@ -53,7 +59,7 @@ function watch({ signal }: ConnectionContext, onGone: () => void): () => void {
   return () => signal.removeEventListener('abort', onEnd)
 }
 
-/** Length and text are one buffer: there are clients that take what comes first for all. */
+/** The length and the text go out in one buffer, because some clients take their first read for the whole reply. */
 function answerOf(mode: TextMode, { text, line, settled }: TextReply): SentAnswer {
   const bytes = encodeTextReply(mode, mode === 'lines' ? (line ?? text) : text)
   const answer = { chunks: [bytes], length: bytes.length }

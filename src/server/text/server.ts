@@ -1,6 +1,6 @@
 /**
- * The door of the text protocol: a port of its own, and `/text` on that of HTTP. Both are the same door behind, so that
- * whoever comes by either shares the cursors.
+ * The listeners of the text protocol: its own port, and the WebSocket at `/text` on the HTTP port. Both use the same
+ * service, so their clients share the cursors.
  */
 import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
@@ -29,16 +29,16 @@ import { messageBytesLimit, TextWebSockets } from './web-sockets.ts'
 
 export interface TextServerOptions {
   readonly host: string
-  /** 0 for a free one. */
+  /** 0 selects any free port. */
   readonly port: number
-  /** As a listener's: only `admit` lets anybody in by this port. */
+  /** If true, this port serves clients only after `admit`. See `ListenerOptions.opensLater`. */
   readonly opensLater: boolean
-  /** Asked for with each command: what lies behind may be swapped. */
+  /** Called for each command, because the broker and the engine may be swapped. */
   readonly behind: () => { readonly broker: Broker; readonly engine: Engine }
-  /** Lets a command in when what lies behind can be asked: at once, unless it is just being swapped. */
+  /** Runs a command at once, or after the swap if the broker is being swapped. */
   readonly pass?: <T>(work: () => Promise<T>) => Promise<T>
   readonly authenticator: Authenticator
-  /** Null: in clear text. */
+  /** Null for plaintext. */
   readonly tls: TlsCredentials | null
   readonly limits: ConnectionLimits
   readonly requestBudgetBytesMax: number
@@ -48,7 +48,7 @@ export interface TextServerOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly loginLog: LoginLog
-  /** What a command failed with that is not the client's doing. */
+  /** Reports a command failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
 
@@ -66,7 +66,7 @@ export class TextServer {
     this.#sockets = new TextWebSockets({ limits, clock, log: new RateLimitedLog(log, clock), onFault })
   }
 
-  /** Throws `LISTEN` when the port cannot be had. */
+  /** Throws `LISTEN` if the port cannot be bound. */
   static async open(options: TextServerOptions): Promise<TextServer> {
     const server = new TextServer(options)
     const { tls, limits, log, clock } = options
@@ -87,7 +87,7 @@ export class TextServer {
     return server
   }
 
-  /** From here on its port is open. */
+  /** Starts serving clients on the text port. */
   async admit(): Promise<void> {
     await this.#listener?.admit()
   }
@@ -100,13 +100,13 @@ export class TextServer {
     return (this.#listener?.connectionCount ?? 0) + this.#sockets.size
   }
 
-  /** As a listener's. */
+  /** Closes the connections whose credentials are no longer valid. */
   endLogins(): void {
     this.#listener?.endLogins()
     this.#sockets.endLogins()
   }
 
-  /** For HTTP's port. */
+  /** The route to mount on the HTTP port. */
   get webSocketRoute(): WebSocketRoute {
     return {
       messageBytesMax: Math.min(this.#options.limits.frameBytesMax, messageBytesLimit),
@@ -115,19 +115,19 @@ export class TextServer {
     }
   }
 
-  /** Gives what is in flight `graceMs` to be answered, and commits what has been sent. */
+  /** Gives commands in flight `graceMs` to finish, and commits the cursors for the records that were sent. */
   async close(graceMs: number): Promise<void> {
     this.#waits.stop()
     await Promise.all([this.#listener?.close(graceMs), this.#sockets.close(graceMs)])
     await this.#door?.text.close()
   }
 
-  /** Closes every connection, whatever is under way there, and commits nothing. */
+  /** Closes every connection, even with commands in flight, and commits nothing. */
   async abandon(): Promise<void> {
     await Promise.all([this.#listener?.close(0), this.#sockets.close(0)])
   }
 
-  /** `refusals`: for a client of the HTTP port. */
+  /** `refusals` is set for a WebSocket client of the HTTP port. */
   #clientOf(visitor: Visitor, refusals?: CommandRefusals): TextClient {
     const { authenticator, pass = work => work() } = this.#options
     const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
@@ -155,7 +155,7 @@ export class TextServer {
   #current() {
     const { broker, engine } = this.#options.behind()
     if (this.#door?.broker === broker) return this.#door
-    // Of the broker before, which is closed by now.
+    // The old service belongs to the previous broker, which is closed by now.
     void this.#door?.text.close()
     const { host, clock } = this.#options
     const text = new TextDoor({

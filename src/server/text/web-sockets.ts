@@ -1,6 +1,7 @@
 /**
- * The text protocol over WebSocket: a message is a command, a message is its reply. The bounds are those of the other
- * connections: who does not read his replies is not read from, and then disconnected; so is who is silent for too long.
+ * The text protocol over WebSocket, with one message for each command and each reply. The limits are those of other
+ * connections. If a client does not read its replies, the broker stops reading from it and later disconnects it. An
+ * idle client is disconnected too.
  */
 import { isUtf8 } from 'node:buffer'
 import type { WebSocket } from 'ws'
@@ -14,14 +15,16 @@ import { Sweeper } from '../net/sweeper.ts'
 import { type Guest, Guests } from '../net/unauthenticated.ts'
 import { isPut, type ServedClient } from './connection.ts'
 
-/** A browser's message is held whole and more than once until it is answered. */
+/** The maximum message size. A message stays in memory, in several copies, until it has its reply. */
 export const messageBytesLimit = 1024 * 1024
 
-/** Of one socket: commands that are not answered yet, and replies that are not read. */
+/** Limits for one socket: commands without a reply yet, and reply bytes that the client has not read. */
 const inFlightMax = 64
 const inFlightBytesMax = 1024 * 1024
 const unreadBytesMax = 1024 * 1024
-/** The port of HTTP has 256 connections, and whoever asks whether the node is well needs one. */
+/**
+ * The limit on unauthenticated WebSockets. The HTTP port allows 256 connections, and health checks need some of them.
+ */
 const guestsMax = 64
 const goingAway = 1001
 const policyViolation = 1008
@@ -30,7 +33,7 @@ export interface WebSocketsOptions {
   readonly limits: ConnectionLimits
   readonly clock: Clock
   readonly log: RateLimitedLog
-  /** What a command failed with that is not the client's doing. */
+  /** Reports a command failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
 
@@ -85,12 +88,12 @@ export class TextWebSockets {
     if (crowded !== null) log.warn('guests', { client: crowded }, why)
   }
 
-  /** As a listener's. */
+  /** Closes the WebSockets whose credentials are no longer valid. */
   endLogins(): void {
     this.#sweeper.soon()
   }
 
-  /** Answers what is under way for `graceMs` at most, and closes all of them. */
+  /** Gives commands in flight at most `graceMs` to finish, and closes all WebSockets. */
   async close(graceMs: number): Promise<void> {
     this.#isClosing = true
     this.#sweeper.stop()
@@ -109,7 +112,7 @@ class TextWebSocket {
   readonly #beganMs: number
   #lastActivityMs: number
   #onEmpty: (() => void) | null = null
-  /** Commands whose turn it is, once earlier replies have been read. */
+  /** Commands that are next in order, but wait until the client has read earlier replies. */
   readonly #unread: (() => void)[] = []
 
   constructor(socket: WebSocket, client: ServedClient, options: WebSocketsOptions) {
@@ -150,7 +153,7 @@ class TextWebSocket {
         }),
       ])
     }
-    // To hear the other side say the same, it is read again.
+    // Resume reading, to receive the client's close frame.
     this.#socket.close(goingAway)
     this.#socket.resume()
     const soon = clock.setTimer(this.#options.limits.closingMsMax, () => this.#socket.terminate())
@@ -201,7 +204,10 @@ class TextWebSocket {
     this.#lastActivityMs = this.#options.clock.monotonicMs()
   }
 
-  /** Messages come many at a time, even where it is not read any more: those wait here, in order. */
+  /**
+   * Runs `work` once the client has read enough of its replies. One socket read can deliver many messages even after a
+   * pause, so they wait here in order.
+   */
   #whenRead<T>(work: () => Promise<T>): Promise<T> {
     if (this.#unread.length === 0 && this.#socket.bufferedAmount < unreadBytesMax) return work()
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -214,7 +220,7 @@ class TextWebSocket {
     if (isOver || this.#socket.bufferedAmount < unreadBytesMax) for (const begin of this.#unread.splice(0)) begin()
   }
 
-  /** Reads on while there is room for what comes of it. */
+  /** Applies backpressure: pauses reading while a limit on commands or unread replies is reached. */
   #pace(): void {
     if (this.#onEmpty !== null) return
     const isFull =

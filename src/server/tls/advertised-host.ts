@@ -8,9 +8,10 @@ import type { TLSSocket } from 'node:tls'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
 
 /**
- * Without TLS it is the IP address that the client connected to. With TLS it is a name if the listener is bound to one, as in Kafka, or if
- * the certificate lacks that address. The name is the one that the client asked for (SNI), or else the listener's, and is in the certificate.
- * No other name of the certificate is advertised: a client that connects by address may not be able to resolve it.
+ * Without TLS, returns the IP address that the client connected to. With TLS, returns a name if the listener is bound
+ * to one, as in Kafka, or if the certificate lacks that address. The name is the one that the client requested (SNI),
+ * or else the listener's, and must be in the certificate. No other name from the certificate is advertised, because a
+ * client that connects by address may be unable to resolve it.
  */
 export function advertisedHost(socket: Socket | TLSSocket, listenerHost: string): string {
   const address = plainHost(socket.localAddress ?? 'unknown')
@@ -28,7 +29,10 @@ export function isCertifiedAs(socket: Socket | TLSSocket, host: string): boolean
   return certificate !== undefined && covers(certificate, host)
 }
 
-/** The client chooses the server name. OpenSSL takes one that begins with a dot as a pattern, and Node throws for an invalid one. */
+/**
+ * Whether the certificate is valid for the host. The name is checked first because the client chooses it: OpenSSL
+ * treats a leading dot as a pattern, and Node throws for an invalid name.
+ */
 function covers(certificate: X509Certificate, host: string): boolean {
   try {
     if (isIP(host) !== 0) return certificate.checkIP(host) !== undefined

@@ -1,4 +1,4 @@
-/** Certificates of a private authority as files in a folder: `NAME.pem` and `NAME.key`. */
+/** Stores the certificates of a private CA as files in a folder: `NAME.pem` and `NAME.key`. */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { access, rename, writeFile } from 'node:fs/promises'
@@ -12,7 +12,7 @@ import { type Authority, type Issued, issueAuthority } from './certificate.ts'
 const authorityName = 'authority'
 const authorityDays = 3_650
 const dayMs = 24 * 60 * 60 * 1000
-/** Clocks of machines differ. */
+/** Certificates are backdated by this much, to allow for clock skew. */
 const earlierMs = 60 * 60 * 1000
 
 export function lasting(days: number): { readonly fromMs: number; readonly toMs: number } {
@@ -20,7 +20,7 @@ export function lasting(days: number): { readonly fromMs: number; readonly toMs:
   return { fromMs: nowMs - earlierMs, toMs: nowMs + days * dayMs }
 }
 
-/** Null where it or its key is not there; a text for what is none of ours. */
+/** Returns null if the CA's certificate or key is missing, and an error message if tidelog did not create them. */
 export async function readAuthority(dir: string): Promise<Authority | string | null> {
   const path = join(dir, authorityName)
   let texts: readonly [string, string]
@@ -46,7 +46,10 @@ function authorityIn(certificateText: string, keyText: string): Authority | null
   }
 }
 
-/** Whether an authority's certificate is there without its key, which may be kept elsewhere: another authority would sign for nobody. */
+/**
+ * Whether the CA's certificate exists without its key, which may be stored in another place. No new CA should be
+ * created then, because no client would trust it.
+ */
 export async function lacksKey(dir: string): Promise<boolean> {
   const isThere = (name: string) =>
     access(join(dir, name)).then(
@@ -63,7 +66,10 @@ export async function makeAuthority(dir: string): Promise<Authority> {
   return { name, key: createPrivateKey(issued.key) }
 }
 
-/** The key first: a broker that looks meanwhile keeps what it had until both fit together. Each is on the disk before the next. */
+/**
+ * Writes the key first, and syncs each file before the next. A broker that reloads in between keeps its old pair until
+ * the new certificate and key match.
+ */
 export async function writeIssued(dir: string, name: string, { certificate, key }: Issued): Promise<void> {
   for (const [file, text, mode] of [
     [`${name}.key`, key, 0o600],

@@ -1,6 +1,7 @@
 /**
- * X.509 certificates (RFC 5280) of a private authority: for nodes and for clients, signed with ECDSA on P-256, which every client of
- * Kafka speaks. Keys and signatures are Node's; what stands around them is written here. Nothing is ever read: that is OpenSSL's.
+ * Issues X.509 certificates (RFC 5280) from a private CA, for nodes and clients. They are signed with ECDSA on P-256,
+ * which every Kafka client supports. Node provides the keys and signatures, and this file encodes the structure around
+ * them. Parsing is left to OpenSSL.
  */
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto'
 import { isIP, isIPv4 } from 'node:net'
@@ -16,20 +17,20 @@ export interface Issued {
 export interface CertificateWish {
   /** The subject's common name. */
   readonly name: string
-  /** Names and addresses by which clients reach it; none for a client. */
+  /** The host names and addresses at which clients reach the node. Empty for a client certificate. */
   readonly hosts?: readonly string[]
   readonly fromMs: number
   readonly toMs: number
 }
 
-/** What signs: a certificate of an authority and its key. */
+/** A CA that can sign certificates: its name and its private key. */
 export interface Authority {
   /** The common name of its certificate. */
   readonly name: string
   readonly key: KeyObject
 }
 
-/** Makes an authority that signs its own certificate. */
+/** Creates a CA with a self-signed certificate. */
 export function issueAuthority(wish: CertificateWish): Issued {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   return issued(wish, privateKey, { name: wish.name, key: privateKey }, [
@@ -39,7 +40,10 @@ export function issueAuthority(wish: CertificateWish): Issued {
   ])
 }
 
-/** One for both ends of a connection: nodes are servers and clients of each other. */
+/**
+ * Issues a certificate. A node's is valid for both server and client authentication, because nodes connect to each
+ * other.
+ */
 export function issue(wish: CertificateWish, authority: Authority): Issued {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const { hosts = [] } = wish

@@ -1,4 +1,4 @@
-/** What the certificate of a client is worth on a listener: whether the client is admitted, and as which principal. */
+/** Checks a client's certificate on a listener: whether the client is admitted, and as which principal. */
 import type { TLSSocket } from 'node:tls'
 import type { NameMapping } from '../../security/certificate-names.ts'
 import type { Identity } from '../../security/principal.ts'
@@ -6,15 +6,15 @@ import type { ClientAuth } from '../settings/tls-settings.ts'
 import { subjectOf } from './subject.ts'
 
 export interface CertificateVerdict {
-  /** Why the client is refused; null when it is not. */
+  /** Why the client is refused, or null if it is admitted. */
   readonly refusal: string | null
-  /** Null when no certificate names the client. */
+  /** Null if no certificate identifies the client. */
   readonly identity: Identity | null
 }
 
 export const withoutCertificate: CertificateVerdict = { refusal: null, identity: null }
 
-/** `nameOf` is null where the certificate only admits, and the principal comes from elsewhere. Never throws. */
+/** `nameOf` is null if the certificate only admits the client and does not determine its principal. Never throws. */
 export function judgeCertificate(
   socket: TLSSocket,
   clientAuth: ClientAuth,

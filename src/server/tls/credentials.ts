@@ -1,6 +1,7 @@
 /**
- * The certificate that this node shows, as OpenSSL takes it. Files are looked at every few seconds: what has changed holds for new
- * connections, and what does not fit together is said and changes nothing, since certificate and key are rarely written at once.
+ * This node's certificate and key, in the form that OpenSSL needs. The files are polled every few seconds, and a change
+ * applies to new connections. A certificate and key that do not match are logged and ignored, since the two files are
+ * rarely replaced at the same instant.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
@@ -13,7 +14,7 @@ import { trustAnchors } from './trust-anchors.ts'
 
 const lookEveryMs = 2_000
 const dayMs = 24 * 60 * 60 * 1000
-/** From then on each day has a line in the log. */
+/** From this many days before expiry, a warning is logged every day. */
 const warnDays = 30
 
 interface Read {
@@ -29,7 +30,7 @@ export class TlsCredentials {
   readonly #servers = new Set<{ setSecureContext(options: SecureContextOptions): void }>()
   #read: Read
   #timer: Timer | null = null
-  /** What was wrong with the files when they were last looked at: said once. */
+  /** The error of the last reload, kept so that it is logged only once. */
   #complaint: string | null = null
   #warnedDay = Number.NaN
   #isClosed = false
@@ -43,7 +44,7 @@ export class TlsCredentials {
     this.#lookLater()
   }
 
-  /** Throws `CONFIG` when the files are not there or do not fit together. */
+  /** Throws `CONFIG` if the files are missing or do not match. */
   static async open(settings: TlsSettings, clock: Clock, log: Logger): Promise<TlsCredentials> {
     try {
       return new TlsCredentials(settings, optionsOf(settings, await textsOf(settings)), clock, log)
@@ -52,12 +53,12 @@ export class TlsCredentials {
     }
   }
 
-  /** For new connections. */
+  /** The TLS options for new connections. */
   get options(): SecureContextOptions {
     return this.#read.options
   }
 
-  /** Whoever has a server of Node's is kept up to date. */
+  /** Registers a Node server, whose secure context is then updated on every reload. */
   keepFresh(server: { setSecureContext(options: SecureContextOptions): void }): void {
     this.#servers.add(server)
   }
@@ -104,7 +105,10 @@ export class TlsCredentials {
   }
 }
 
-/** Certificate, key, authorities: one after the other, so that of several that cannot be read it is always the first that is named. */
+/**
+ * Reads the certificate, the key and the CAs in sequence, so that if several are unreadable, the error always names the
+ * first.
+ */
 async function textsOf({ certificate, key, authorities }: TlsSettings): Promise<readonly (string | null)[]> {
   const texts: (string | null)[] = []
   for (const pem of [certificate, key, authorities]) texts.push(pem === null ? null : await textOf(pem))
@@ -120,7 +124,7 @@ async function textOf(pem: Pem): Promise<string> {
   }
 }
 
-/** Throws with a sentence. */
+/** Validates the PEM texts and builds the TLS options. Throws an error with a message for the operator. */
 function optionsOf(settings: TlsSettings, texts: readonly (string | null)[]): Read {
   const [cert, key, ca] = texts as readonly [string, string, string | null]
   const certificate = certificateIn(cert, settings.certificate)
@@ -134,7 +138,7 @@ function optionsOf(settings: TlsSettings, texts: readonly (string | null)[]): Re
   const options: SecureContextOptions = {
     cert,
     key,
-    // Nobody but who was named: the public authorities sign for everybody.
+    // Trust only the configured CAs. The default public CAs sign certificates for any party.
     ca: ca === null ? [] : trustAnchors(ca),
     minVersion: min,
     maxVersion: max,

@@ -13,7 +13,7 @@ const tags = {
   set: 0x31,
 } as const
 
-/** A value with a tag of its own, as `[0]` of a choice. */
+/** Encodes a value with the given tag, such as `[0]` of a choice. */
 export function tagged(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
   return Buffer.concat([Buffer.from([tag]), lengthOf(content.length), content])
@@ -25,10 +25,10 @@ export const octets = (content: Buffer) => tagged(tags.octets, content)
 export const utf8 = (text: string) => tagged(tags.utf8, Buffer.from(text))
 export const yes = tagged(tags.boolean, Buffer.from([0xff]))
 
-/** `unused` bits at the end of the last byte do not count. */
+/** `unused` is the number of padding bits at the end of the last byte. */
 export const bits = (content: Buffer, unused = 0) => tagged(tags.bits, Buffer.from([unused]), content)
 
-/** A number that is not negative. */
+/** Encodes a non-negative, big-endian integer. */
 export function integer(bytes: Buffer): Buffer {
   const from = bytes.findIndex(byte => byte !== 0)
   const short = from < 0 ? Buffer.from([0]) : bytes.subarray(from)
@@ -40,7 +40,7 @@ export function oid(dotted: string): Buffer {
   return tagged(tags.oid, Buffer.from([first * 40 + second, ...rest.flatMap(base128)]))
 }
 
-/** Until 2049 with two digits for the year (RFC 5280, 4.1.2.5). */
+/** Years until 2049 have two digits (RFC 5280, 4.1.2.5). */
 export function time(ms: number): Buffer {
   const digits = `${new Date(ms).toISOString().replaceAll(/[-:T]|\..*/g, '')}Z`
   const isShort = new Date(ms).getUTCFullYear() < 2050
@@ -50,11 +50,11 @@ export function time(ms: number): Buffer {
 export interface DerValue {
   readonly tag: number
   readonly content: Buffer
-  /** With tag and length. */
+  /** The whole encoding, including tag and length. */
   readonly bytes: Buffer
 }
 
-/** The values that follow each other in `bytes`. Throws `RangeError` for what is not DER. */
+/** Reads the consecutive values in `bytes`. Throws `RangeError` for invalid DER. */
 export function readValues(bytes: Buffer): DerValue[] {
   const values: DerValue[] = []
   for (let at = 0; at < bytes.length; ) {

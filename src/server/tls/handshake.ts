@@ -1,6 +1,6 @@
 /**
- * The handshake of TLS on a port of ours: connections go in as they were accepted, and come out encrypted, with the name that their
- * client has proved. Why somebody did not come in is said in the log, once for many.
+ * Performs the TLS handshake on accepted connections. It yields an encrypted socket, with the identity from the
+ * client's certificate. The reason for a failed handshake is logged, with a rate limit.
  */
 import type { Socket } from 'node:net'
 import type { Server, TLSSocket, TlsOptions } from 'node:tls'
@@ -13,19 +13,19 @@ import { judgeCertificate } from './client-certificate.ts'
 import type { TlsCredentials } from './credentials.ts'
 import { peersFirst } from './peers-first.ts'
 
-/** For a client that says nothing, or goes on and on. */
+/** The handshake timeout, for clients that send nothing or never finish. */
 export const handshakeMsMax = 5_000
 const peerHandshakeMsMax = 20_000
 
 export interface Entered {
   readonly socket: TLSSocket
-  /** Null when no certificate names the client. */
+  /** Null if no certificate identifies the client. */
   readonly identity: Identity | null
 }
 
 /**
- * Who connects. Only `clients` get their principal from the certificate, so the mapping rules refuse none of the others. `peers` have
- * more time, and do not wait behind clients.
+ * The kind of party that connects. Only `clients` get their principal from the certificate, so the principal mapping
+ * rules never reject the other kinds. `peers` have a longer timeout, and do not queue behind clients.
  */
 export type TlsAudience = 'clients' | 'SASL clients' | 'peers'
 
@@ -35,7 +35,7 @@ export class TlsDoor {
   readonly #log: RateLimitedLog
   readonly #server: Server
   readonly #audience: TlsAudience
-  /** Amid their handshake, by their own address. */
+  /** The callbacks of handshakes in progress, by client address and port. */
   readonly #greeting = new Map<string, (entered: Entered | null) => void>()
 
   constructor(
@@ -49,7 +49,7 @@ export class TlsDoor {
     this.#credentials = credentials
     this.#clientAuth = clientAuth
     this.#log = log
-    // Most nodes have no certificate, and should not load it.
+    // Load `node:tls` on demand, because most nodes have no certificate.
     const { createServer } = process.getBuiltinModule('node:tls')
     this.#server = createServer({ ...serverOptions(credentials, clientAuth), handshakeTimeout: msMax })
     this.#server.on('secureConnection', socket => this.#onSecure(socket))
@@ -62,14 +62,14 @@ export class TlsDoor {
     credentials.keepFresh(this.#server)
   }
 
-  /** `done` is called once: with null when nobody came in, after which the connection is closed. */
+  /** `done` is called once. It gets null if the handshake failed, in which case the connection is closed. */
   enter(accepted: Socket, done: (entered: Entered | null) => void): void {
     const client = clientOf(accepted)
     this.#greeting.set(client, done)
     accepted.once('close', () => this.#settle(client, null))
     const begin = () => void (accepted.destroyed || this.#server.emit('connection', accepted))
     if (this.#audience === 'peers') begin()
-    // Until its turn comes, nothing else listens to the socket.
+    // Add an error handler, because nothing else listens to the socket while it is queued.
     else accepted.on('error', () => {}).once('close', peersFirst.client(begin))
   }
 
@@ -85,7 +85,7 @@ export class TlsDoor {
     try {
       this.#settle(client, { socket, identity })
     } catch (error) {
-      // Thrown from an event of the socket, it would end the process.
+      // An exception thrown from a socket event would crash the process.
       socket.destroy()
       this.#log.error('admission', { client, err: error }, 'closed a connection: it could not be admitted')
     }
@@ -99,7 +99,10 @@ export class TlsDoor {
   }
 }
 
-/** What servers of Node's are made with. Certificates are judged by `judgeCertificate`, which can say what is wrong. */
+/**
+ * The options for Node's TLS servers. They reject no certificate themselves: `judgeCertificate` does that, and can
+ * report the reason.
+ */
 export function serverOptions({ options }: TlsCredentials, clientAuth: ClientAuth): TlsOptions {
   return {
     ...options,
@@ -109,7 +112,10 @@ export function serverOptions({ options }: TlsCredentials, clientAuth: ClientAut
   }
 }
 
-/** Null where there is nothing to say: whoever goes away in the middle has his reasons, and says them himself. */
+/**
+ * Classifies a handshake error for the log. `why` is null if the client disconnected midway, which is not logged
+ * because the client reports its own reason.
+ */
 export function handshakeFault(
   error: Error,
   msMax = handshakeMsMax,

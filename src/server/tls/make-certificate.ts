@@ -1,4 +1,4 @@
-/** The certificate of a machine that was given none, as its settings say that it needs one. */
+/** Generates a certificate for a machine that needs one and has none configured. */
 import type { Logger } from '../logging/log.ts'
 import { ownFiles } from '../settings/tls-settings.ts'
 import type { Settings } from '../settings/types.ts'

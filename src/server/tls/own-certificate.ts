@@ -1,7 +1,7 @@
 /**
- * The certificate of a node that other machines reach and that was given none: with a first user it makes its own, so that nobody's password or
- * records travel in clear text. Its authority stays in the data directory, where clients' owners find what to trust; the certificate is made
- * anew by each start, with the names that the machine has by then.
+ * Generates the certificate of a node that is reachable from other machines and has none configured. A node with a
+ * first user does this so that no password or record travels in plaintext. The CA stays in the data directory, where
+ * operators can get it for their clients. The certificate is reissued at each start, with the machine's current names.
  */
 import { mkdir } from 'node:fs/promises'
 import { hostname, networkInterfaces } from 'node:os'
@@ -15,7 +15,7 @@ import { lacksKey, lasting, makeAuthority, readAuthority, writeIssued } from './
 
 const days = 800
 
-/** For clients that come by one of `names`, or by what the machine itself is called. */
+/** The certificate covers `names`, and the machine's own host name and addresses. */
 export async function makeOwnCertificate(dataDir: string, names: readonly string[]): Promise<void> {
   const folder = dirname(ownFiles(dataDir).authority)
   await mkdir(folder, { recursive: true, mode: 0o700 })
@@ -33,7 +33,7 @@ export async function makeOwnCertificate(dataDir: string, names: readonly string
     ...names.filter(name => !isEverywhere(name)).map(plainHost),
     hostname(),
     'localhost',
-    // An address of one link alone is none to others.
+    // Skip link-local addresses, which other machines cannot use.
     ...addresses.map(({ address }) => address).filter(address => !address.startsWith('fe80')),
   ])
   const issued = issue({ name: hostname(), hosts: [...hosts], ...lasting(days) }, authority)

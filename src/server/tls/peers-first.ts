@@ -1,26 +1,27 @@
 /**
- * Gives handshakes between nodes priority over the TLS handshakes of clients. A node without its peers can serve no client, so
- * clients reconnect again and again; on a machine that is short of CPU their handshakes then leave none for those of the peers.
+ * Gives handshakes between nodes priority over the TLS handshakes of clients. A node without its peers can serve no
+ * client, so clients keep reconnecting. On a machine that is short of CPU, their handshakes would then starve those of
+ * the peers.
  *
- * Clients are slowed, never stopped, and only while a peer's handshake is under way that met a busy event loop.
+ * Clients are throttled, never stopped, and only while a peer handshake is in progress and the event loop is busy.
  */
 
 import type { Clock } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { loopActiveMs } from '../../platform/real-time.ts'
 
-/** While clients are slowed, one handshake begins in this time; in a longer one where the event loop is late. */
+/** While clients are throttled, one handshake starts per pause. The pause is longer if the event loop lags. */
 const pauseMs = 100
 const pauseMsMax = 1_000
-/** The share of its time that the event loop works, above which it counts as busy. */
+/** The event loop utilization above which it counts as busy. */
 const busyShare = 0.8
-/** Two nodes need several handshakes, one after the other. Clients that are slowed stay so for this long after one of them. */
+/** Throttling continues for this long after a peer handshake, because two nodes need several in sequence. */
 const lingerMs = 500
 
 export class PeersFirst {
   readonly #clock: Clock
   readonly #workedMs: () => number
-  /** The listeners bound how many connections wait for a handshake. */
+  /** Queued client handshakes. The listeners' connection limits bound their number. */
   readonly #waiting = new Set<() => void>()
   #peers = 0
   #endedMs = Number.NEGATIVE_INFINITY
@@ -29,17 +30,20 @@ export class PeersFirst {
   #isSlowed = false
   #isPaused = false
 
-  /** `workedMs`: for how long the event loop has not been idle, in all. */
+  /** `workedMs` returns the total time that the event loop has been busy. */
   constructor(clock: Clock, workedMs: () => number) {
     this.#clock = clock
     this.#workedMs = workedMs
     this.#measured = { atMs: clock.monotonicMs(), workedMs: workedMs() }
   }
 
-  /** A handshake with a peer begins. The result is called when it has ended, once or more. */
+  /**
+   * Records the start of a peer handshake. The caller calls the returned function when it ends, and may do so more than
+   * once.
+   */
   peer(): () => void {
     let isOver = false
-    // That clients were slowed long ago says nothing about now.
+    // Do not carry over the throttling of a handshake that ended long ago.
     if (this.#peers === 0 && this.#clock.monotonicMs() - this.#endedMs >= lingerMs) this.#isSlowed = false
     this.#peers++
     return () => {
@@ -50,19 +54,22 @@ export class PeersFirst {
     }
   }
 
-  /** Calls `begin` now or later. The result takes the client out of the queue. */
+  /** Calls `begin` now or later. The returned function removes the client from the queue. */
   client(begin: () => void): () => void {
     this.#waiting.add(begin)
     if (!this.#isPaused) this.#next()
     return () => this.#waiting.delete(begin)
   }
 
-  /** Begins one handshake in a turn of the event loop at most, as one connection is accepted in a turn. */
+  /**
+   * Starts at most one handshake per event loop iteration, which matches the rate at which Node accepts connections.
+   */
   #next(): void {
     const clock = this.#clock
     const isBusy = this.#isBusy()
     const lingers = clock.monotonicMs() - this.#endedMs < lingerMs
-    // Once slowed, they stay so until the peers are through: the pauses themselves make the event loop look idle.
+    // Once throttled, clients stay throttled until the peers are done, because the pauses themselves make the event
+    // loop look idle.
     this.#isSlowed = this.#peers > 0 ? isBusy || this.#isSlowed : lingers && this.#isSlowed
     const [begin] = this.#waiting
     this.#isPaused = this.#waiting.size > (this.#isSlowed ? 0 : 1)
@@ -73,7 +80,10 @@ export class PeersFirst {
     begin()
   }
 
-  /** By how much the pause is overrun tells what the handshake has cost. The peers then get several times as much. */
+  /**
+   * The timer's lateness shows how much CPU the client's handshake took. The pause is extended by four times that,
+   * which leaves that time to the peers.
+   */
   #pause(): void {
     const clock = this.#clock
     const dueMs = clock.monotonicMs() + pauseMs
@@ -93,5 +103,5 @@ export class PeersFirst {
   }
 }
 
-/** One for the process, as there is one event loop. */
+/** One instance for the process, because there is one event loop. */
 export const peersFirst = new PeersFirst(nodeClock, loopActiveMs)

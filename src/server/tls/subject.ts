@@ -19,9 +19,12 @@ const keywords: Readonly<Record<string, string>> = {
 const stringTags: ReadonlySet<number> = new Set([0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e])
 const versionTag = 0xa0
 
-/** Both spellings are empty for a certificate that has its names in subjectAltName only. Throws for one that is not DER. */
+/**
+ * Both spellings are empty for a certificate that has its names only in subjectAltName. Throws if the certificate is
+ * not valid DER.
+ */
 export function subjectOf(certificate: X509Certificate): Subject {
-  // For an empty subject Node gives undefined, whatever its types say.
+  // For an empty subject Node returns undefined, contrary to its types.
   const lines: string | undefined = certificate.subject
   return { java: javaSpelling(subjectIn(certificate.raw)), openssl: opensslSpelling(lines ?? '') }
 }

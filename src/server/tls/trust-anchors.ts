@@ -9,7 +9,7 @@ import { oid, sequence } from './der.ts'
 /** OpenSSL's X509_CERT_AUX, which follows the certificate: trusted for TLS servers and TLS clients. */
 const trusted = sequence(sequence(oid('1.3.6.1.5.5.7.3.1'), oid('1.3.6.1.5.5.7.3.2')))
 
-/** A trust store in PEM as the option `ca` of `node:tls`, with every certificate a trust anchor. */
+/** Converts a PEM trust store for the `ca` option of `node:tls`, making every certificate a trust anchor. */
 export function trustAnchors(pem: string): string {
   return pem.replaceAll(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g, asAnchor)
 }
@@ -19,7 +19,7 @@ function asAnchor(block: string): string {
   try {
     certificate = new X509Certificate(block)
   } catch {
-    // Left to OpenSSL, like all other text of the file.
+    // Leave an unreadable block for OpenSSL to handle, like all other text in the file.
     return block
   }
   if (certificate.checkIssued(certificate)) return block

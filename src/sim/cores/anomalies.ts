@@ -1,48 +1,51 @@
 /**
- * What must never be seen of a cluster from outside, by name. The names are those of the one-node simulator where they mean
- * the same; each has a planted history in `anomalies.test.ts`.
+ * The anomalies that clients of a cluster must never observe. The names match those of the single-node simulator where
+ * the meaning is the same. Each has a planted history in `anomalies.test.ts`.
  */
 export const anomalyKinds = [
-  /** A record of an idempotent producer lies at two offsets, or one of a plain producer more often than it was sent. */
+  /**
+   * An idempotent producer's record appears at two offsets, or a non-idempotent producer's record appears more often
+   * than it was sent.
+   */
   'duplicate',
-  /** The log starts behind what anybody asked to trim. */
+  /** The log start offset is beyond every requested trim. */
   'early deletion',
-  /** Along the log, leader epochs go back. */
+  /** Leader epochs decrease along the log. */
   'epoch regress',
-  /** A read jumps over offsets, or gives nothing where the node says that there is something. */
+  /** A read skips offsets, or returns nothing below the node's high watermark. */
   'hole',
-  /** Two records were seen at one offset. */
+  /** Two different records were seen at one offset. */
   'inconsistent offsets',
-  /** Acknowledged, and not there. */
+  /** An acknowledged record is missing. */
   'lost write',
-  /** A writer that was replaced long ago still vouches for records on its own. */
+  /** A writer that was replaced long ago still acknowledges records without its replicas. */
   'lease ignored',
-  /** A node's high watermark or log start went back while it ran. */
+  /** A node's high watermark or log start offset decreased while the node was running. */
   'offset regress',
-  /** Sequences of a producer lie in another order than it gave them, or with a gap. */
+  /** A producer's sequence numbers appear in the log out of order, or with a gap. */
   'out of order',
-  /** Nobody sent it there. */
+  /** A record appears in a partition to which no producer sent it. */
   'phantom',
   'read above the high watermark',
-  /** The broker vouched that it is not there. */
+  /** A record is in the log although the broker definitely refused it. */
   'refused write is visible',
-  /** Acknowledged before a reader asked the writer, who does not count it as committed. */
+  /** A record was acknowledged before a read began, but the writer's high watermark does not cover it. */
   'stale watermark',
-  /** A part of a batch lies without the rest. */
+  /** Only part of a batch is in the log. */
   'torn batch',
-  /** A trim was confirmed, and the log starts below it. */
+  /** A trim was confirmed, but the log starts below it. */
   'trim undone',
-  /** Two nodes were the writer of one leader epoch. */
+  /** Two nodes were the writer in the same leader epoch. */
   'two writers',
-  /** An epoch that nothing newer follows is refused as an old one. */
+  /** An epoch is refused as stale although no newer one exists. */
   'unjustified refusal',
-  /** At the end, fewer nodes than promised give an offset. */
+  /** At the end of the run, fewer nodes than required can serve an offset. */
   'unreadable',
-  /** A leader epoch shows a lower high watermark than an older one has shown. */
+  /** A leader epoch reports a lower high watermark than an older epoch did. */
   'watermark regress',
-  /** It lies below what was acknowledged before it was first sent. */
+  /** A record's offset is below records that were acknowledged before it was first sent. */
   'written in the past',
-  /** A record of an older producer epoch lies behind one of a newer. */
+  /** A record of an older producer epoch follows one of a newer epoch. */
   'zombie write',
 ] as const
 export type AnomalyKind = (typeof anomalyKinds)[number]

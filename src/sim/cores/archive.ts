@@ -1,7 +1,10 @@
 /**
- * The archive of a simulated cluster: a store that is always there (one with faults is simulated with a single node, ../object-store.ts),
- * and an archivist who works it as brokers would. He uploads from complete copies, merges what he uploaded, releases, forgets what nodes have, too,
- * and deletes what is condemned; and now and then he asks for what must be refused, as somebody with an old view would.
+ * Tiered storage for a simulated cluster. `SimArchive` is an object store that never fails. (A faulty one is simulated
+ * with a single node, in ../object-store.ts.)
+ *
+ * `Archivist` does the brokers' tiering work. It uploads from complete replicas, merges uploaded objects, deletes local
+ * replicas, forgets uploads that nodes still have, and deletes condemned objects. Occasionally it proposes a command
+ * that must be refused, as a broker with stale metadata would.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -13,7 +16,7 @@ import type { Cluster } from './cluster.ts'
 import type { SimNode } from './node.ts'
 
 export class SimArchive {
-  /** By the record's name for the object. */
+  /** Keyed by the object's name in the segment's metadata record. */
   readonly #objects = new Map<string, readonly Serial[]>()
 
   put(object: string, serials: readonly Serial[]): void {
@@ -24,7 +27,10 @@ export class SimArchive {
     this.#objects.delete(object)
   }
 
-  /** Null: an object is missing. Whoever asks may have an old record of the segment. */
+  /**
+   * Returns null if the first needed object is missing, which can happen if the caller has stale metadata for the
+   * segment.
+   */
   read({ archive, leaderEpoch }: Segment, from: number, recordsMax: number): ReadRecord[] | null {
     const records: ReadRecord[] = []
     for (const { object, base, end } of archive) {
@@ -87,7 +93,7 @@ export class Archivist {
     else if (segment !== sealed.at(-1)) this.#release(node, index, segment)
   }
 
-  /** What has copies on nodes. */
+  /** The sealed segments that still have replicas on nodes. */
   #sealed(node: SimNode, index: number): readonly Segment[] {
     const chain = node.metadata.partition(this.#cluster.partitionId(index))?.chain ?? []
     return chain.filter(segment => segment.state === 'sealed' && !isReleased(segment))
@@ -119,7 +125,7 @@ export class Archivist {
     })
   }
 
-  /** One object in the place of several, which are condemned by that. */
+  /** Replaces a segment's objects with a single one, which condemns the old objects. */
   #merge(node: SimNode, index: number, segment: Segment): void {
     const { base, end } = segment
     const all = this.#cluster.archive.read(segment, base, Number.POSITIVE_INFINITY)
@@ -137,12 +143,15 @@ export class Archivist {
     this.#propose(node, 'releases', { do: 'releaseCopies', ...this.#about(node, index, segment) })
   }
 
-  /** As for a topic that leaves the store. */
+  /** Forgets a segment's uploaded objects, as when tiering is disabled for a topic. */
   #forget(node: SimNode, index: number, segment: Segment): void {
     this.#propose(node, 'forgotten', { do: 'forgetArchive', ...this.#about(node, index, segment) })
   }
 
-  /** To forget what is archived, or to release what is not. */
+  /**
+   * Proposes a command that must be refused: dropping an uploaded range, or deleting the replicas of a segment that is
+   * not uploaded.
+   */
   #askForTooMuch(node: SimNode, index: number): void {
     const chain = node.metadata.partition(this.#cluster.partitionId(index))?.chain ?? []
     if (chain.length === 0) return
@@ -153,7 +162,10 @@ export class Archivist {
     else node.propose({ do: 'releaseCopies', ...about }, () => {})
   }
 
-  /** What every node that lives has forgotten; one that comes back later learns of it before it reads. */
+  /**
+   * Deletes the objects that every running node knows to be condemned. A node that restarts later catches up before it
+   * reads.
+   */
   #remove(node: SimNode): void {
     const { live, archive } = this.#cluster
     const seen = Math.min(...live.map(({ metadata }) => metadata.applied))

@@ -1,10 +1,11 @@
 /**
- * What the simulated cluster offers to its clients, and all that they know of it. Requests and answers cross a client network
- * that delays and loses both: an answer may never come, and a request without an answer may have been carried out.
+ * The interface between the simulated cluster and its clients, which know nothing else about it. Requests and responses
+ * cross a network that delays and loses both. A response may never arrive, and a request without a response may still
+ * have been executed.
  */
 import type { Prng } from '../../base/prng.ts'
 
-/** A record is a serial number that nobody else writes: reading it tells who wrote it, and when. */
+/** A record is a unique serial number, which identifies the producer and the send that wrote it. */
 export type Serial = number
 
 export interface ProduceRequest {
@@ -18,9 +19,9 @@ export interface ProduceRequest {
 }
 
 export type ProduceAnswer =
-  /** `leaderEpoch`: null where it cannot be told from outside. */
+  /** `leaderEpoch` is null if a client cannot know it. */
   | { readonly ok: true; readonly base: number; readonly leaderEpoch: number | null }
-  /** `isDefinite`: the broker vouches that these records are not in the log and never will be by this request. */
+  /** With `isDefinite`, the broker guarantees that this request has not written the records and never will. */
   | { readonly ok: false; readonly error: string; readonly isDefinite: boolean }
 
 export interface ReadRecord {
@@ -35,7 +36,7 @@ export type ReadAnswer =
       readonly records: readonly ReadRecord[]
       readonly highWatermark: number
       readonly logStart: number
-      /** Of the chain that the node knows. */
+      /** The leader epoch in the node's view of the segment chain. */
       readonly leaderEpoch: number
       readonly isWriter: boolean
     }
@@ -46,14 +47,16 @@ export interface ClientDoor {
   readonly prng: Prng
   readonly partitions: number
   readonly nodes: readonly number[]
-  /** Runs once, so many virtual milliseconds from now. */
+  /** Calls `run` once, after `delayMs` of virtual time. */
   after(delayMs: number, run: () => void): void
-  /** Asks a node who writes a partition, as far as it knows; null: it does not know, or did not answer in time. */
+  /**
+   * Asks a node for the partition's writer. The result is null if the node does not know it or did not respond in time.
+   */
   findWriter(node: number, partition: number, onAnswer: (writer: number | null) => void): void
-  /** `onAnswer` is called once or never (acks=0: never). */
+  /** `onAnswer` is called at most once, and never with acks=0. */
   produce(node: number, request: ProduceRequest, onAnswer: (answer: ProduceAnswer) => void): void
-  /** Reads at any node, from an offset on, up to so many records. */
+  /** Reads up to `recordsMax` records at any node, starting at offset `from`. */
   read(node: number, partition: number, from: number, recordsMax: number, onAnswer: (answer: ReadAnswer) => void): void
-  /** Moves the log start, as retention or DeleteRecords do. */
+  /** Advances the log start offset, as retention or DeleteRecords do. */
   advanceStart(partition: number, offset: number, onAnswer: (isDone: boolean) => void): void
 }

@@ -1,6 +1,7 @@
 /**
- * All clients of a run: producers, readers and a trimmer, drawn from the door's chance, so that a seed is a workload. They run
- * until `stop`, through whatever happens to the cluster; the last word is `readEverything`.
+ * All clients of a simulation run: producers, readers and a trimmer. They are drawn from the `ClientDoor`'s random
+ * generator, so a seed determines the workload. They run through all faults until `stop`, and `readEverything` is the
+ * final step.
  */
 import type { ClientDoor } from './client-door.ts'
 import { drain } from './drain.ts'
@@ -11,14 +12,16 @@ import { Trimmer, trim } from './trimmer.ts'
 import { type Tally, Workload } from './workload.ts'
 
 export interface ClientOptions {
-  /** Besides one steady producer (acks=all, patient) per partition. */
+  /**
+   * The number of producers in addition to one steady producer per partition, which uses acks=all and keeps retrying.
+   */
   readonly producers: number
-  /** Besides one follower per partition. */
+  /** The number of tailing readers in addition to one per partition. */
   readonly followers: number
   readonly samplers: number
   /** Mean time between batches of a producer. */
   readonly producerPauseMs: number
-  /** Mean time between reads of a reader that has nothing new. */
+  /** Mean time between reads of a reader that has caught up. */
   readonly readerPauseMs: number
   /** Mean time between trims; null for none. */
   readonly trimPauseMs: number | null
@@ -35,20 +38,23 @@ export const defaultClients: ClientOptions = {
 
 export interface Clients {
   readonly history: History
-  /** No new requests from here on. What is under way may still be carried out, and answered. */
+  /** Stops sending new requests. Those in flight may still be executed and get responses. */
   stop(): void
-  /** Nothing is waited for. */
+  /** True if no client is waiting for a response. */
   readonly isQuiet: boolean
-  /** Records, whatever acks they were sent with. */
+  /** The number of acknowledged records, with any `acks` setting. */
   readonly acknowledgedCount: number
-  /** When each partition last acknowledged something with acks=all. */
+  /** When the partition last acknowledged a record with acks=all. */
   lastAcknowledgedAtMs(partition: number): number
   readonly tallies: Readonly<Record<Tally, number>>
-  /** One more producer, from now on. */
+  /** Starts an additional producer. */
   addProducer(partition: number, style: ProducerStyle): void
-  /** Asks for the log start to be moved; `onDone` hears when it was. */
+  /** Requests a higher log start offset. `onDone` is called once that is confirmed. */
   trim(partition: number, offset: number, onDone: () => void): void
-  /** Reads all partitions at all nodes to their ends. To be called when quiet and nothing is on its way any more. */
+  /**
+   * Reads all partitions at all nodes to their ends. Call it only when the clients are quiet and no request is in
+   * flight.
+   */
   readEverything(onDone: () => void): void
 }
 
@@ -77,7 +83,7 @@ export function startClients(door: ClientDoor, history: History, options: Client
   }
 }
 
-/** So that every partition is written and read in every run. */
+/** Starts one producer and one reader for a partition, so that every partition is written and read in every run. */
 function startSteady(workload: Workload, partition: number, { producerPauseMs, readerPauseMs }: ClientOptions): void {
   const producerPrng = workload.prng.fork()
   new Producer(workload, producerPrng, partition, steadyStyle(producerPrng, producerPauseMs))

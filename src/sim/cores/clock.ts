@@ -1,14 +1,15 @@
 /**
- * A node's clocks. The monotonic one drifts, and jumps ahead where a suspended machine counts its sleep; the wall clock jumps
- * either way. Only pacing may depend on the first, and only what is told to people on the second.
+ * A simulated node's clocks. The monotonic clock drifts, and jumps ahead as on a machine that counts its time in
+ * suspend. The wall clock jumps in both directions. Only timing may depend on the monotonic clock, and only information
+ * for users on the wall clock.
  */
 import type { Timeline } from './timeline.ts'
 
 export class NodeClock {
-  /** 1.001: a thousandth fast. */
+  /** 1.001 means that the clock runs 0.1% fast. */
   rate = 1
   wallJumpMs = 0
-  /** When its rate changed last, or it jumped: what was measured across that is worth nothing. */
+  /** When the clock last changed its rate or jumped. Measurements that span that moment are invalid. */
   disturbedAtMs = Number.NEGATIVE_INFINITY
   #aheadMs = 0
   #fromMs = 0
@@ -28,7 +29,7 @@ export class NodeClock {
     return Math.max(0, Math.floor(1_600_000_000_000 + this.#timeline.nowMs + this.wallJumpMs))
   }
 
-  /** From now on the clock runs at another rate; it does not jump. */
+  /** Changes the clock's rate from now on, without a jump. */
   drift(rate: number): void {
     this.#baseMs = this.monotonicMs - this.#aheadMs
     this.#fromMs = this.#timeline.nowMs
@@ -36,7 +37,7 @@ export class NodeClock {
     this.disturbedAtMs = this.#timeline.nowMs
   }
 
-  /** The machine was suspended, and its monotonic clock says so. */
+  /** Advances the monotonic clock, as after the machine was suspended. */
   jumpAhead(byMs: number): void {
     this.#aheadMs += byMs
     this.disturbedAtMs = this.#timeline.nowMs

@@ -1,6 +1,7 @@
 /**
- * A whole simulated cluster: machines, the network between them, their clients, and a witness. A scenario is a story told with
- * its methods: crash, restart, cut, stall, wipe; `run` lets time pass, `until` waits for something to be true.
+ * A whole simulated cluster: machines, the network between them, their clients, and a witness that checks invariants. A
+ * scenario injects faults with its methods: crash, restart, cut, stall, wipe. `run` advances time, and `until` runs
+ * until a condition holds.
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import { InvariantViolation, invariant } from '../../base/invariant.ts'
@@ -35,14 +36,14 @@ interface Waiting {
   readonly onAnswer: (answer: ProduceAnswer) => void
 }
 
-/** What a batch carries through the chain: enough to be read back by clients. */
+/** The content of a simulated batch: just enough for clients to read it back. */
 interface Payload {
   readonly serials: readonly number[]
 }
 
-/** A healthy run has some hundreds of events ahead of it. */
+/** The limit on scheduled events, which detects message storms. A healthy run has a few hundred. */
 const waitingMax = 100_000
-/** A broken connection is noticed after so long, where it is noticed. */
+/** The mean delay until a node notices a broken connection, if it notices at all. */
 const resetMeanMs = 5
 const startLimitMs = 60_000
 
@@ -56,7 +57,7 @@ export class Cluster {
   readonly topicId: TopicId
   readonly archive = new SimArchive()
   readonly door: ClientDoor
-  /** Nodes that no client reaches. */
+  /** Nodes that clients cannot reach. */
   readonly hiddenFromClients = new Set<number>()
   readonly counts = {
     crashes: 0,
@@ -69,11 +70,11 @@ export class Cluster {
     produced: 0,
     read: 0,
   }
-  /** Hears of each start of a node but the first. */
+  /** Called each time a node starts. */
   onStart: (nodeId: NodeId) => void = () => {}
   readonly #onTrace: ((line: string) => void) | null
   readonly #world: NodeWorld
-  /** The nodes that belong to the cluster now: nodes and clients share this list. */
+  /** The cluster's current nodes. Nodes and clients share this array. */
   readonly #nodeIds: NodeId[]
   readonly #waiting = new Map<number, Waiting>()
   #token = 0
@@ -112,7 +113,7 @@ export class Cluster {
     while (!this.isBroken && this.timeline.step(untilMs));
   }
 
-  /** Whether it became true in time. */
+  /** Runs until `isTrue` holds. Returns false on a timeout or an anomaly. */
   until(isTrue: () => boolean, limitMs: number): boolean {
     const untilMs = this.nowMs + limitMs
     while (!this.isBroken && !isTrue()) if (!this.#step(untilMs)) return isTrue()
@@ -149,7 +150,7 @@ export class Cluster {
     return this.live.filter(node => node.isLeader).sort((a, b) => b.raft.term - a.raft.term)[0] ?? null
   }
 
-  /** Starts all nodes and makes the topic. */
+  /** Starts all nodes and creates the topic. */
   start(): void {
     for (const host of this.hosts) this.startNode(host.nodeId)
     this.#begin('the nodes did not register in time', () => this.live.every(node => node.chain !== null))
@@ -158,8 +159,8 @@ export class Cluster {
   }
 
   /**
-   * On some networks nobody ever leads: messages take longer than elections, or links are clogged nearly always. A run on such a one
-   * begins on a good day.
+   * Waits for a startup condition, and switches to a calm network if that times out. Some drawn networks never allow a
+   * leader, because messages take longer than elections or links are nearly always clogged.
    */
   #begin(otherwise: string, isTrue: () => boolean): void {
     if (this.until(isTrue, startLimitMs)) return
@@ -191,13 +192,13 @@ export class Cluster {
     return nodeId
   }
 
-  /** Ends a node for good: it is not started again, and clients forget it. */
+  /** Removes a node permanently. It is not restarted, and clients forget it. */
   takeAway(nodeId: NodeId): void {
     this.crash(nodeId)
     this.#nodeIds.splice(this.#nodeIds.indexOf(nodeId), 1)
   }
 
-  /** Handshakes with everybody who is there. */
+  /** Simulates the node's handshakes with all running nodes. */
   #connect(node: SimNode): void {
     for (const other of this.live) {
       if (other === node) continue
@@ -210,7 +211,7 @@ export class Cluster {
     if (!other.isGone) node.gainPeer(other.peer)
   }
 
-  /** SIGKILL, or the power: what was not synced may be gone, or is. */
+  /** Simulates SIGKILL or a power loss. Some or all unsynced writes are lost, depending on `keeps`. */
   crash(nodeId: number, keeps: 'some' | 'nothing' = 'some'): void {
     const host = this.host(nodeId)
     if (host.node === null) return
@@ -220,7 +221,7 @@ export class Cluster {
     host.disk.crash(keeps)
   }
 
-  /** SIGTERM: the node hands over, everything written is synced, and the connections are closed. */
+  /** Simulates SIGTERM: the node hands over leadership, syncs all writes and closes its connections. */
   stop(nodeId: number, onStopped: () => void = () => {}): void {
     const host = this.host(nodeId)
     const { node } = host
@@ -244,19 +245,19 @@ export class Cluster {
     node.end()
     host.node = null
     for (const other of this.live) {
-      // A silent end is noticed by nobody: then timeouts and leases must do.
+      // Sometimes a peer does not notice the disconnect, and must rely on timeouts and leases.
       if (this.prng.chance(0.2)) continue
       this.#notice(() => other.losePeer(peer), other)
     }
   }
 
-  /** All at once. */
+  /** Crashes all nodes at once. */
   losePower(): void {
     this.counts.powerLosses += 1
     for (const host of this.hosts) this.crash(host.nodeId)
   }
 
-  /** A node that is down loses its disk and comes back with an empty one. */
+  /** Replaces the disk of a stopped node with an empty one. */
   wipe(nodeId: number): void {
     const host = this.host(nodeId)
     invariant(host.node === null, 'a disk is wiped while its node is down')
@@ -272,7 +273,10 @@ export class Cluster {
     this.host(nodeId).stall(forMs)
   }
 
-  /** Cuts `from` off `to` in one direction; both ways when told so. */
+  /**
+   * Partitions the nodes in `from` from those in `to`: in both directions, or only from `from` to `to` if `bothWays` is
+   * false.
+   */
   cut(from: readonly number[], to: readonly number[], bothWays = true): void {
     this.counts.partitions += 1
     this.#traceLine('', () => `cut ${from} ${bothWays ? '<->' : '->'} ${to}`)
@@ -294,7 +298,7 @@ export class Cluster {
     }
   }
 
-  // ── what the metadata says
+  // ── metadata
 
   get partitions(): PartitionId[] {
     return this.witness.reference.allPartitions()
@@ -334,7 +338,10 @@ export class Cluster {
     return true
   }
 
-  /** Sends a partition to other nodes, as somebody with Kafka's tools does; with none, what is under way is called off. */
+  /**
+   * Reassigns a partition to other nodes, as an operator does with Kafka's tools. An empty list cancels a reassignment
+   * in progress.
+   */
   reassign(index: number, nodes: readonly NodeId[]): boolean {
     const { leader, topicId } = this
     const topic = leader?.metadata.topics.get(topicId)
@@ -348,7 +355,7 @@ export class Cluster {
     return true
   }
 
-  /** Has a node recover the unsealed segment of a partition, needed or not. */
+  /** Orders a node to recover a partition's unsealed segment, even if that is unnecessary. */
   orderRecovery(index: number, nodeId: number): boolean {
     const { leader } = this
     const { node } = this.host(nodeId)
@@ -359,17 +366,17 @@ export class Cluster {
     return true
   }
 
-  /** Produces that a living node took, and should have answered. */
+  /** The number of produce requests that a running node has received and still owes a response to. */
   get unanswered(): number {
     return [...this.#waiting.values()].filter(({ node, request }) => !node.isGone && request.acks !== 0).length
   }
 
-  /** A line of the story. */
+  /** Adds a line to the trace. */
   note(line: string): void {
     this.#traceLine('', () => `── ${line}`)
   }
 
-  /** What every node and the metadata look like now, for people who want to know how it broke. */
+  /** A dump of every node's state and the metadata, for debugging a failed run. */
   get state(): string {
     const chains = this.partitions.flatMap(({ index }) => [
       `partition ${index}: version ${this.record(index)?.version}, start ${this.record(index)?.logStartOffset}`,
@@ -386,7 +393,7 @@ export class Cluster {
     this.#onTrace?.(`${this.nowMs.toFixed(3).padStart(12)} ${prefix}${line()}`)
   }
 
-  // ── inside
+  // ── internals
 
   #makeWorld(): NodeWorld {
     const { tuning, witness } = this
@@ -399,7 +406,7 @@ export class Cluster {
       stop: (node, why) => {
         this.counts.stops += 1
         this.trace(node.host, () => `stops: ${why}`)
-        // Not in the middle of its own step.
+        // Crash the node later, not in the middle of its own step.
         this.timeline.after(0, node, () => this.crash(node.host.nodeId))
         this.timeline.after(this.prng.between(100, 2000), null, () => this.startNode(node.host.nodeId))
       },
@@ -408,7 +415,7 @@ export class Cluster {
     }
   }
 
-  /** The first members know each other's disks: they are written before the first start. */
+  /** The founding members know each other's disk ids, so the disks are formatted before the first start. */
   #initialMembership(): NodeWorld['initialMembership'] {
     const founders = this.tuning.founders === 'one' ? this.hosts.slice(0, 1) : this.hosts
     for (const host of this.hosts) host.isFounder = founders.includes(host)
@@ -484,7 +491,7 @@ export class Cluster {
     })
   }
 
-  /** Answers come back unless the node is gone, hidden, or the answer gets lost. */
+  /** The response arrives unless the node is down or hidden, or the network loses it. */
   #request<T>(nodeId: number, ask: (node: SimNode) => T, onAnswer: (answer: T) => void): void {
     this.#reach(nodeId, node => this.#reply(nodeId, ask(node), onAnswer))
   }
@@ -551,7 +558,7 @@ export class Cluster {
       highWatermark: Math.max(highWatermark(node.chain, id), highWatermark(holder.chain ?? node.chain, id)),
       leaderEpoch: Math.max(partition.leaderEpoch, known?.leaderEpoch ?? 0),
     })
-    // Whoever is asked now may know less than who was asked before.
+    // The replica that served this read may be behind the one that served an earlier read.
     if (records.length === 0 && from < shown.highWatermark) return { ok: false, error: 'OFFSET_NOT_AVAILABLE' }
     const isCurrent = shown.leaderEpoch === partition.leaderEpoch && last?.state === 'open'
     const isWriter = isCurrent && roleOf(node.chain, id) === 'writer'
@@ -563,7 +570,7 @@ export class Cluster {
     return segment === undefined ? null : this.archive.read(segment, from, recordsMax)
   }
 
-  /** Who is asked for what a node does not hold itself: any node takes any request. */
+  /** Picks the node that serves records which the contacted node does not have. Any node accepts any read. */
   #holder(holders: readonly NodeId[]): SimNode | null {
     const nodes = holders.flatMap(nodeId => this.host(nodeId).node ?? [])
     return nodes.length === 0 ? null : this.prng.pick(nodes)
@@ -605,7 +612,7 @@ function readRecords(
   recordsMax: number,
   limit: ReadLimit,
 ): ReadRecord[] {
-  // What another node gives is what that node may give.
+  // A read from another node is bounded by that node's own read limit.
   const own =
     limit.kind === 'here' || holder.chain === null ? limit : readLimit(holder.chain, partitionId, from as Offset)
   const records: ReadRecord[] = []

@@ -5,7 +5,7 @@ import type { Troubles } from './nemesis.ts'
 import type { NetworkSettings } from './network.ts'
 import type { ClusterTuning } from './tuning.ts'
 
-/** What a seed draws, unless a scenario says otherwise. */
+/** The parameters of a run. They are drawn from the seed unless a scenario overrides them. */
 export interface Conditions {
   readonly tuning: ClusterTuning
   readonly network: NetworkSettings

@@ -1,7 +1,8 @@
 /**
- * A node's disk: one journal with group commit. At most one sync is in flight; what is written meanwhile rides on the next. A
- * crash leaves what was synced and some prefix of the rest (a journal is replayed as far as it is whole). A sync may fail, and
- * then nothing of it can be trusted and the node must stop; a disk may stall; it may be wiped.
+ * A simulated node's disk: one journal with group commit. At most one sync is in flight, and writes made meanwhile
+ * share the next one. A crash keeps the synced writes and some prefix of the rest, as a journal is replayed up to its
+ * first incomplete entry. A sync may fail, after which none of its writes can be trusted and the node must stop. A disk
+ * may also stall or be wiped.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -11,13 +12,13 @@ import type { Owner, Timeline } from './timeline.ts'
 export interface DiskSettings {
   readonly syncMinMs: number
   readonly syncMeanMs: number
-  /** Chance of a sync that fails. */
+  /** The probability that a sync fails. */
   readonly failure: number
 }
 
 export const calmDisk: DiskSettings = { syncMinMs: 0.2, syncMeanMs: 0.3, failure: 0 }
 
-/** What a process is told. */
+/** The callbacks of the process that uses the disk. */
 export interface DiskUser extends Owner {
   /** These records are durable. */
   onSynced(records: readonly DiskRecord[]): void
@@ -26,11 +27,11 @@ export interface DiskUser extends Owner {
 
 export class SimDisk {
   settings: DiskSettings
-  /** All that was written, as the process sees it. */
+  /** All writes, synced or not, as the process sees them. */
   written = new DiskImage()
-  /** What a crash leaves for certain. */
+  /** The writes that are certain to survive a crash. */
   durable = new DiskImage()
-  /** A stalled disk finishes no sync before this. */
+  /** A stalled disk completes no sync before this time. */
   stalledUntilMs = 0
   readonly counts = { syncs: 0, failures: 0 }
   readonly #timeline: Timeline
@@ -39,7 +40,7 @@ export class SimDisk {
   #waiting: DiskRecord[] = []
   #inFlight: DiskRecord[] | null = null
   #isHeld = false
-  /** A sync whose time came while the disk was held. */
+  /** A sync that became due during `hold`. It completes after `letGo`. */
   #late: (() => void) | null = null
 
   constructor(timeline: Timeline, prng: Prng, settings: DiskSettings) {
@@ -48,13 +49,13 @@ export class SimDisk {
     this.settings = settings
   }
 
-  /** A new disk gets its name, before any process uses it. */
+  /** Writes a new disk's identity, before any process uses it. */
   format(identity: Identity): void {
     this.durable.apply({ kind: 'identity', identity })
     this.written.apply({ kind: 'identity', identity })
   }
 
-  /** A process begins with what the disk holds. */
+  /** Attaches a starting process to the disk. */
   open(user: DiskUser): void {
     invariant(this.#user === null, 'one process at a time has the disk')
     this.#user = user
@@ -66,7 +67,7 @@ export class SimDisk {
     this.#sync()
   }
 
-  /** The process ends, or the power does. Of what was not synced, some beginning may be there afterwards, or nothing. */
+  /** Simulates a process crash or a power loss. A random prefix of the unsynced writes survives, which may be empty. */
   crash(keeps: 'some' | 'nothing' = 'some'): void {
     this.#user = null
     const unsynced = [...(this.#inFlight ?? []), ...this.#waiting]
@@ -75,14 +76,14 @@ export class SimDisk {
     this.#forget()
   }
 
-  /** The process ends in good order, and everything is on the disk. */
+  /** Simulates a graceful shutdown, which makes all writes durable. */
   close(): void {
     this.#user = null
     for (const record of [...(this.#inFlight ?? []), ...this.#waiting]) this.durable.apply(record)
     this.#forget()
   }
 
-  /** From now on no sync comes to its end. */
+  /** Blocks all syncs from completing until `letGo`. */
   hold(): void {
     this.#isHeld = true
   }
@@ -94,7 +95,7 @@ export class SimDisk {
     if (late !== null) this.#timeline.after(0, this.#user, late)
   }
 
-  /** Everything is gone; what comes back is another disk. */
+  /** Erases everything, so that the node returns with a different disk. */
   wipe(): void {
     invariant(this.#user === null, 'a disk is wiped while nobody uses it')
     this.durable = new DiskImage()

@@ -1,6 +1,7 @@
 /**
- * The last reading: every partition at every node, from the log start to that node's high watermark, after faults have healed
- * and writes have come to an end. What a node will not give, though it was asked often enough, is left out and said so.
+ * The final read of a run. After faults have healed and writes have stopped, it reads every partition at every node,
+ * from the log start offset to that node's high watermark. Offsets that a node still does not serve after retries are
+ * skipped and recorded as unreadable.
  */
 import type { ReadAnswer } from './client-door.ts'
 import type { Workload } from './workload.ts'
@@ -8,11 +9,11 @@ import type { Workload } from './workload.ts'
 const recordsMax = 200
 const timeoutMs = 1000
 const againMs = 100
-/** Questions about the same offset before it counts as not to be had at this node. */
+/** The number of attempts at one offset before it counts as unreadable at this node. */
 const failuresAtFirstMax = 20
 const failuresLaterMax = 3
 
-/** Reads everything everywhere, one question at a time per node; then calls back. */
+/** Reads all partitions at all nodes, with one request at a time per node, and then calls `onDone`. */
 export function drain(workload: Workload, onDone: () => void): void {
   let open = workload.door.nodes.length
   for (const node of workload.door.nodes) {
@@ -33,10 +34,13 @@ class Drain {
   readonly #node: number
   readonly #partition: number
   readonly #onDone: () => void
-  /** What is asked for next. Before the log start is known: where an answer is likely that tells it. */
+  /**
+   * The offset to read next. Until the log start offset is known, a guess that is likely to get a response that reveals
+   * it.
+   */
   #position: number
   #logStart: number | null = null
-  /** -1 until the node has answered anything. */
+  /** -1 until the node has sent a successful response. */
   #highWatermark = -1
   #leaderEpoch = -1
   #failures = 0
@@ -69,7 +73,7 @@ class Drain {
     }
   }
 
-  /** False when it was no help. */
+  /** Processes a response. Returns false if it made no progress. */
   #take(answer: Extract<ReadAnswer, { ok: true }>): boolean {
     this.#highWatermark = answer.highWatermark
     this.#leaderEpoch = answer.leaderEpoch
@@ -83,7 +87,10 @@ class Drain {
     return last !== undefined
   }
 
-  /** Everything that anybody was shown is to be had here, unless the node says at the end that it is not. */
+  /**
+   * The offset to read up to. This node must serve everything that any client has seen, or the rest is recorded as
+   * unreadable.
+   */
   get #target(): number {
     return Math.max(this.#highWatermark, this.#workload.seenOf(this.#partition).highWatermark)
   }
@@ -123,7 +130,10 @@ class Drain {
     this.#goOn()
   }
 
-  /** A node that has refused something after long asking has had its time: what it refuses now, it does not hold. */
+  /**
+   * Retry less once a range has proved unreadable. The node has had time to recover by then, so a further refusal means
+   * that it lacks the records.
+   */
   #failuresMax(isRefused: boolean): number {
     if (this.#unreadable.length === 0) return failuresAtFirstMax
     return isRefused ? 1 : failuresLaterMax
@@ -143,5 +153,5 @@ class Drain {
   }
 }
 
-/** How far ahead the next question is where a node gives nothing. */
+/** How many offsets to skip after an unreadable one. */
 const skipRecords = 8

@@ -1,7 +1,7 @@
 /**
- * What a seed draws: the shape of the cluster, how bad its network and disks are, which faults happen. The ranges reach to
- * where a real cluster would hardly do any work; half of the seeds are gentler, because a cluster that never gets anywhere
- * tests nothing behind the first step.
+ * Derives a run's conditions from its seed: the shape of the cluster, the quality of its network and disks, and the
+ * faults. The ranges extend to conditions in which a real cluster would hardly work. Half of the seeds are gentler,
+ * because a cluster that makes no progress tests nothing beyond its first step.
  */
 import type { Prng } from '../../base/prng.ts'
 import { type ChainSettings, chainSettings } from '../../chain/settings.ts'
@@ -31,7 +31,7 @@ export function drawConditions(prng: Prng): Conditions {
     },
     troubledMs: prng.between(10_000, 40_000),
   }
-  // Drawn last: the other runs stay what they were.
+  // Drawn last, so that the other conditions of existing seeds stay the same.
   return prng.chance(0.3)
     ? { ...drawn, troubles: { ...drawn.troubles, reassignment: prng.between(2000, 15_000) } }
     : drawn
@@ -56,7 +56,7 @@ export function drawTuning(prng: Prng): ClusterTuning {
     raft: drawRaft(prng),
     chain: drawChain(prng),
     liveness: defaultLivenessSettings,
-    // A run lasts a minute.
+    // A short absence timeout, because a run lasts only a minute.
     controller: { ...defaultControllerSettings, absenceMs: 10_000 },
   }
 }
@@ -129,7 +129,7 @@ const gapsMs: Readonly<Record<Exclude<Trouble, 'reassignment'>, readonly [number
   'hidden from clients': [4000, 20_000],
 }
 
-/** A few kinds at a time: with all of them at once everything waits for everything. */
+/** Enables only a few kinds of faults. With all of them at once, the cluster would make no progress. */
 function drawTroubles(prng: Prng): Troubles {
   const drawn: Partial<Record<Trouble, number>> = {}
   for (const [trouble, [least, most]] of Object.entries(gapsMs)) {

@@ -1,4 +1,7 @@
-/** A history as lines for people: the whole of it in a trace, or what concerns one stretch of a log when something broke there. */
+/**
+ * Formats a history as readable lines: all of it for a trace, or the events that concern one offset range after a
+ * failure there.
+ */
 import type { ProduceRequest } from './client-door.ts'
 import type { History, HistoryEvent } from './history.ts'
 
@@ -26,7 +29,7 @@ export function lineOf(event: HistoryEvent): string {
   }
 }
 
-/** Everything that was asked or said about `[from, to)` of a partition, each line with its time. */
+/** Every request and response that concerns offsets `[from, to)` of a partition, each line with its time. */
 export function linesAbout({ events }: History, partition: number, from: number, to: number): string[] {
   const offsetsOf = basesOf(events, partition)
   const requests = new Map<number, HistoryEvent>()
@@ -42,7 +45,7 @@ export function linesAbout({ events }: History, partition: number, from: number,
 
 type Bases = ReadonlyMap<number, ReadonlySet<number>>
 
-/** By serial: where it was ever said to lie. */
+/** For each serial, all offsets at which it was ever acknowledged or read. */
 function basesOf(events: readonly HistoryEvent[], partition: number): Bases {
   const offsets = new Map<number, Set<number>>()
   const batches = new Map<number, ProduceRequest>()

@@ -1,24 +1,25 @@
 /**
- * What happened in a run as its clients saw it, and what was done to the machines as far as it excuses losses. The oracle
- * knows nothing else. Answers refer to their requests by number, because what an answer may say depends on what was known when
- * its request was made. A request that is not answered needs no event: nobody knows what became of it.
+ * The history of a run: the events that its clients observed, and the faults that excuse lost records. The oracle knows
+ * nothing else. A response refers to its request by number, because the valid responses depend on what was known when
+ * the request was made. A request without a response needs no further event, since its outcome is unknown.
  */
 import type { ProduceRequest, ReadAnswer } from './client-door.ts'
 
-/** Records that are gone, and may be: more of their copies were destroyed than the topic tolerates. */
+/** Records that may legitimately be lost, because more of their replicas were destroyed than the topic tolerates. */
 export interface Destroyed {
   readonly partition: number
   /** `[from, to)`. */
   readonly from: number
   readonly to: number
   /**
-   * Only records of older leader epochs are excused: what takes their offsets afterwards is not. Infinity where nothing takes
-   * them: a sealed segment without a copy, which stays a hole.
+   * Only records of older leader epochs are excused, not those that later reuse their offsets. Infinity if the offsets
+   * are never reused: a sealed segment without replicas stays a hole.
    */
   readonly belowLeaderEpoch: number
   /**
-   * `writer only`: records that only the writer vouched for (acks 0 and 1, and what nobody has acknowledged); those
-   * acknowledged with acks=all must still be there. `everything`: these too.
+   * With `writer only`, only records that depended on the writer alone may be lost: those with acks=0 or acks=1, and
+   * unacknowledged ones. Records acknowledged with acks=all must still be there. With `everything`, those may be lost
+   * too.
    */
   readonly what: 'writer only' | 'everything'
 }
@@ -54,28 +55,31 @@ export type HistoryEvent =
       readonly partition: number
       readonly from: number
       readonly recordsMax: number
-      /** Part of the reading of everything at the end. */
+      /** True for a request of the final read. */
       readonly isFinal: boolean
     }
   | { readonly type: 'read'; readonly atMs: number; readonly request: number; readonly answer: ReadAnswer }
-  /** Everything below `offset` may go from here on. */
+  /** A trim was requested. From now on, records below `offset` may be deleted. */
   | { readonly type: 'trim'; readonly atMs: number; readonly partition: number; readonly offset: number }
-  /** It was confirmed. */
+  /** A trim was confirmed. */
   | { readonly type: 'trimmed'; readonly atMs: number; readonly partition: number; readonly offset: number }
-  /** A node has started again: what it had in memory only (the commit offsets it was told) is gone. */
+  /** A node has restarted, and lost its in-memory state, such as the high watermarks that it had learned. */
   | { readonly type: 'restarted'; readonly atMs: number; readonly node: number }
   | ({ readonly type: 'destroyed'; readonly atMs: number } & Destroyed)
-  /** Everything that a node has of a partition was read, after faults and writes came to an end. */
+  /** The final read of a partition at one node is complete. It runs after faults and writes have stopped. */
   | {
       readonly type: 'drained'
       readonly atMs: number
       readonly node: number
       readonly partition: number
       readonly logStart: number
-      /** What the node said last; -1 when it never said anything. It may know only of what it holds copies. */
+      /**
+       * The last high watermark that the node reported, or -1 if it never responded. It may cover only the segments of
+       * which the node has replicas.
+       */
       readonly highWatermark: number
       readonly leaderEpoch: number
-      /** Stretches `[from, to)` that this node did not give. */
+      /** The ranges `[from, to)` that this node did not serve. */
       readonly unreadable: readonly (readonly [number, number])[]
     }
 
@@ -84,7 +88,7 @@ export class History {
   #requests = 0
   readonly #onEvent: (event: HistoryEvent) => void
 
-  /** `onEvent` hears each event as it happens: an oracle that stops a broken run early. */
+  /** `onEvent` receives each event as it happens, so that an oracle can stop a failed run early. */
   constructor(onEvent: (event: HistoryEvent) => void = () => {}) {
     this.#onEvent = onEvent
   }

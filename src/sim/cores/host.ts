@@ -1,4 +1,4 @@
-/** A simulated machine: a disk, a clock and, most of the time, a node that lives on them. */
+/** A simulated machine: a disk, a clock and, most of the time, a node that runs on them. */
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import { NodeClock } from './clock.ts'
@@ -12,13 +12,13 @@ export class Host {
   readonly clock: NodeClock
   disk: SimDisk
   node: SimNode | null = null
-  /** It belongs to the first members, whom everybody knows from the start. A node on a new disk has to be let in. */
+  /** Whether the node is a founding member, known to all from the start. A node on a new disk has to join instead. */
   isFounder = true
-  /** What its unsealed segments are worth after the last end of a process. */
+  /** Whether the last process exit left its unsealed segments clean or dirty. */
   standing: 'clean' | 'dirty' = 'clean'
-  /** The process is there and does nothing: a long pause of its loop, or the machine's. */
+  /** Until this time the process is alive but does nothing, as in a long pause of its event loop or of the machine. */
   stalledUntilMs = 0
-  /** There is room for what the node has to keep to itself, and for nothing that other writers send. */
+  /** If true, the disk has space for the node's own state, but not for batches from other writers. */
   isFull = false
   readonly #prng: Prng
   readonly #asleep: { readonly owner: Owner; readonly run: () => void }[] = []
@@ -39,7 +39,7 @@ export class Host {
     return this.#prng.bytes(16).toString('hex') as DiskId
   }
 
-  /** What reaches a stalled process waits, in order, until it goes on. */
+  /** Runs an event now, or queues it in order while the process is stalled. */
   whenAwake(owner: Owner, run: () => void): void {
     if (!this.isStalled) run()
     else this.#asleep.push({ owner, run })

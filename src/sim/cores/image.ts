@@ -1,6 +1,7 @@
 /**
- * What a simulated disk holds: the fold of all records written to it, as recovery would read them back. A node has two: one of
- * everything it wrote, which it reads from, and one of what is durable, which is what a crash leaves.
+ * The contents of a simulated disk: the result of applying all records written to it, as recovery would read them back.
+ * A node has two images. It reads from the one with all its writes, and a crash leaves only the one with the durable
+ * writes.
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -15,7 +16,7 @@ import type { HardState, RaftEntry } from '../../raft/storage.ts'
 
 type Save = Extract<RaftEffect, { do: 'persist' | 'saveSnapshot' }>
 
-/** Which disk this is, and which boots of the node it knows of (RegisterNode's two numbers). */
+/** The disk's id, and the node's confirmed and attempted incarnations (the two numbers of RegisterNode). */
 export interface Identity {
   readonly nodeId: NodeId
   readonly diskId: DiskId
@@ -38,7 +39,7 @@ export class SegmentImage {
   producersAtBase: readonly ProducerState[] | null
   sealedEnd: Offset | null = null
   readonly batches: Batch[] = []
-  /** After each batch: the checksum over all so far. */
+  /** The running checksum after each batch. */
   readonly #sums: number[] = []
 
   constructor(open: Extract<ChainRecord, { kind: 'open' }>) {
@@ -68,7 +69,7 @@ export class SegmentImage {
     invariant(this.batches.length === 0 || this.end === end || this.end < end, 'a batch is kept or cut as a whole')
   }
 
-  /** The index of the batch that holds `offset` or is the first behind it. */
+  /** The index of the batch that contains `offset`, or of the first batch after it. */
   indexOf(offset: Offset): number {
     let low = 0
     let high = this.batches.length
@@ -161,12 +162,13 @@ export class DiskImage {
       standing: image.sealedEnd === null ? standing : 'clean',
       producersAtBase: image.sealedEnd === null ? image.producersAtBase : null,
       bytes: image.summary(image.end)?.bytes ?? 0,
-      // A log that does not know them is asked.
+      // Omit the producer state for half of the segments, to test the path on which the core has to request it from the
+      // log.
       producers: image.id % 2 === 0 ? null : producersBehind(image.producersAtBase, image.batches, 0),
     }))
   }
 
-  /** Cache copies end with their process. */
+  /** Cache copies do not survive their process. */
   dropCaches(): void {
     for (const [id, { isCache }] of this.segments) if (isCache) this.segments.delete(id)
   }

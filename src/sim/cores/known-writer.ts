@@ -1,10 +1,13 @@
-/** A client's belief of who writes a partition: asked of any node, believed until a request to that node goes wrong. */
+/**
+ * A client's cached view of a partition's writer. It is fetched from a random node, and kept until a request to that
+ * writer fails.
+ */
 import type { Prng } from '../../base/prng.ts'
 import { roundingMs, type Workload } from './workload.ts'
 
-/** Between two questions that were answered without being of help. */
+/** The mean pause between a lookup's response and the next lookup. */
 const askAgainMs = 40
-/** A question that was not answered by then is lost. */
+/** A lookup without a response in this time counts as lost. */
 const timeoutMs = 250
 
 export class KnownWriter {
@@ -13,10 +16,10 @@ export class KnownWriter {
   readonly #partition: number
   readonly #onKnown: () => void
   #node: number | null = null
-  /** Which question counts; answers to earlier ones come too late. */
+  /** The number of the current lookup. Responses to earlier ones are ignored. */
   #question = 0
   #isAsking = false
-  /** While asking: when the question is given up. */
+  /** The earliest time for the next lookup. During a lookup, this is its timeout. */
   #notBeforeMs = 0
 
   constructor(workload: Workload, prng: Prng, partition: number, onKnown: () => void) {
@@ -34,7 +37,7 @@ export class KnownWriter {
     this.#node = null
   }
 
-  /** Asks if that is due; returns when to come back, if nobody has answered by then. */
+  /** Starts a lookup if one is due. Returns the time at which to call again if no response has arrived. */
   ask(): number {
     const { door } = this.#workload
     if (door.nowMs + roundingMs < this.#notBeforeMs) return this.#notBeforeMs
@@ -47,14 +50,14 @@ export class KnownWriter {
       if (question !== this.#question || !this.#isAsking) return
       this.#settle()
       this.#node = writer
-      // One who believes in a writer that does not know of it asks no more often than one who knows none.
+      // Back off even after a result, because the named node may not know yet that it is the writer.
       this.#notBeforeMs = door.nowMs + askAgainMs * (0.5 + this.#prng.float())
       this.#onKnown()
     })
     return this.#notBeforeMs
   }
 
-  /** Nobody needs the answer any more. */
+  /** Abandons the lookup in progress. */
   stop(): void {
     if (this.#isAsking) this.#settle()
   }

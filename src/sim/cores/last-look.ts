@@ -1,19 +1,22 @@
 /**
- * What must be true of a partition when everything of it was read at every node: all that was promised is there, once, in its
- * order. What the nodes gave agrees already, or the log's oracle has said so.
+ * The final checks of a partition, after it was read completely at every node: every acknowledged record is there, once
+ * and in order. `LogOracle` has already checked that the nodes agree with each other.
  */
 import type { AnomalyKind } from './anomalies.ts'
 import type { ProduceRequest } from './client-door.ts'
 import { type BatchFacts, isWithin, type LogOracle } from './log-oracle.ts'
 
 export interface Promised {
-  /** Nodes that must give each offset at the end. */
+  /** How many nodes must serve each offset at the end. */
   readonly copiesMin: number
-  /** The history tells every loss of what only a writer had; else any change of the leader epoch excuses it. */
+  /**
+   * If true, the history records every loss of records that only a writer had. If false, any change of the leader epoch
+   * excuses such a loss.
+   */
   readonly tellsWriterLosses: boolean
   /**
-   * A writer that was replaced and does not know it acknowledges nothing on its own word that it was sent so long after its
-   * successor was seen. Null: that is not judged.
+   * A replaced writer must not acknowledge, without its replicas, a request that was sent more than this long after its
+   * successor was first seen. Null disables the check.
    */
   readonly leaseMs: number | null
 }
@@ -42,7 +45,7 @@ function checkReadable(log: LogOracle, start: number, end: number, copiesMin: nu
   }
 }
 
-/** Whatever was seen or acknowledged with acks=all at an offset is still to be had there. */
+/** Every record that was read, or acknowledged with acks=all, must still be readable at its offset. */
 function checkAcknowledged(log: LogOracle, { batch, bases }: BatchFacts, start: number, say: Report): void {
   for (const base of bases) {
     for (let i = 0; i < batch.serials.length; i++) {
@@ -56,7 +59,7 @@ function checkAcknowledged(log: LogOracle, { batch, bases }: BatchFacts, start: 
   }
 }
 
-/** What only the writer vouched for may go with it, and only with it. */
+/** A record acknowledged with acks=1 may be lost only together with its writer. */
 function checkWeakClaims(log: LogOracle, start: number, end: number, tellsLosses: boolean, say: Report): void {
   const lastEpoch = Math.max(-1, ...log.drains.map(drained => drained.leaderEpoch))
   for (const { facts, base, leaderEpoch } of log.weakClaims) {
@@ -76,7 +79,10 @@ function checkWeakClaims(log: LogOracle, start: number, end: number, tellsLosses
   }
 }
 
-/** Idempotent producers: every sequence once, in order, without a gap, newer epochs behind older ones. */
+/**
+ * For idempotent producers, each sequence number must appear once, in order and without gaps, and newer epochs must
+ * follow older ones.
+ */
 function checkProducers(log: LogOracle, start: number, end: number, batches: readonly BatchFacts[], say: Report): void {
   const batchAt = new Map<number, ProduceRequest>()
   const firsts = new Map<string, number>()
@@ -111,7 +117,7 @@ function checkNext(
     say('zombie write', `producer ${producerId} wrote at ${offset} with epoch ${producerEpoch} behind a newer one`)
     return
   }
-  // What came before the first one that is left may have been trimmed.
+  // A producer's batches before its first remaining one may have been trimmed.
   if (isGapExcused || (before === undefined && start > 0)) return
   const expected = isSameEpoch
     ? (before.baseSequence + before.serials.length) % sequenceCount

@@ -1,6 +1,7 @@
 /**
- * Batches as a network lends them: their bytes are there until the step that the message was for is over, as the memory of a frame is. Who
- * writes or sends a batch in that step has a copy of his own; who does so later is found out.
+ * Simulates the reuse of network buffers. A received batch is valid only until the step that handles its message ends,
+ * like the memory of a real frame. Writing or sending the batch in that step makes a copy. Doing so later violates an
+ * invariant.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { ChainRecord } from '../../chain/events.ts'
@@ -8,7 +9,7 @@ import type { Batch, ChainMessage } from '../../chain/messages.ts'
 
 const takenBack = new WeakSet<Batch>()
 
-/** `takeBack` is to be called when the step is over. */
+/** The caller must call `takeBack` when the step is over. */
 export function lendMessage(message: ChainMessage): { readonly message: ChainMessage; readonly takeBack: () => void } {
   if (!('batches' in message) || message.batches.length === 0) return { message, takeBack: () => {} }
   const batches = message.batches.map(batch => ({ ...batch }))

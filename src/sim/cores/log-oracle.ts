@@ -1,37 +1,43 @@
 /**
- * What may be seen of one partition, given what clients were told so far. An offset belongs to the record that was read there,
- * or that was acknowledged there with acks=all, and to no other ever after.
+ * Checks each observation of one partition against all earlier responses to clients. Once a record has been read at an
+ * offset, or acknowledged there with acks=all, no other record may ever appear at that offset.
  */
 import type { AnomalyKind } from './anomalies.ts'
 import type { ProduceRequest, ReadAnswer, ReadRecord } from './client-door.ts'
 import type { Destroyed, HistoryEvent } from './history.ts'
 
-/** A batch, over all its attempts. */
+/** What is known about a batch, over all its send attempts. */
 export interface BatchFacts {
   readonly batch: ProduceRequest
-  /** Attempts that may have been carried out: all but those refused for sure. */
+  /** The number of attempts that may have been executed: all except those that were definitely refused. */
   possible: number
-  /** Where its first record lies or lay, in the order of being known. More than one for a plain producer's repeats. */
+  /**
+   * The base offsets at which the batch was seen, in order of discovery. A non-idempotent producer's retries can cause
+   * several.
+   */
   readonly bases: number[]
-  /** What was acknowledged with acks=all when it was first sent: it comes to lie behind that. */
+  /**
+   * The end offset of the records acknowledged with acks=all when the batch was first sent. The batch must land at or
+   * above it.
+   */
   readonly floor: number
 }
 
-/** One attempt. */
+/** One attempt to send a batch. */
 export interface Sending {
   readonly facts: BatchFacts
   readonly node: number
   readonly atMs: number
 }
 
-/** An acknowledgement with acks=1: it holds unless the writer was lost. */
+/** An acknowledgement with acks=1. The record must survive unless the writer is lost. */
 export interface WeakClaim {
   readonly facts: BatchFacts
   readonly base: number
   readonly leaderEpoch: number
 }
 
-/** What was known when a read was made; its answer may not fall behind that. */
+/** What was known when a read was requested. Its response must not be older than that. */
 export interface Asked {
   readonly log: LogOracle
   readonly node: number
@@ -46,12 +52,15 @@ export interface Asked {
   readonly acknowledgedEpoch: number
 }
 
-/** The time of one leader epoch, as far as it was seen. */
+/** The observations of one leader epoch. */
 interface Reign {
   readonly leaderEpoch: number
   readonly seenAtMs: number
   writer: number | null
-  /** Every high watermark that its writer showed is at or above its base offset; so no earlier one may have shown more. */
+  /**
+   * The lowest high watermark that this epoch's writer reported. It is at or above the epoch's base offset, so no
+   * earlier epoch may have reported more.
+   */
   lowest: number
   highest: number
 }
@@ -61,22 +70,22 @@ type Report = (kind: AnomalyKind, text: string) => void
 
 export class LogOracle {
   readonly partition: number
-  /** By offset: the serial; undefined while not known. */
+  /** The serial at each offset. Undefined while it is unknown. */
   readonly serials: (number | undefined)[] = []
-  /** By offset: the leader epoch that it was read with; undefined until it was read. */
+  /** The leader epoch with which each offset was read. Undefined until it is read. */
   readonly leaderEpochs: (number | undefined)[] = []
-  /** By offset: the nodes that gave it in the last reading, a bit each. */
+  /** For each offset, a bitmask of the nodes that served it in the final read. */
   readonly finalReads: (number | undefined)[] = []
   readonly weakClaims: WeakClaim[] = []
   readonly destroyed: Destroyed[] = []
   readonly drains: Drained[] = []
   acknowledgedEnd = 0
   #acknowledgedEpoch = -1
-  /** The floors of batches hold no longer. */
+  /** True once acknowledged records were destroyed. The `floor` of batches is then no longer checked. */
   #hasLostAcknowledged = false
   trimmed = 0
   #mayStartAt = 0
-  /** By leader epoch, the oldest first. */
+  /** Sorted by leader epoch, oldest first. */
   readonly #reigns: Reign[] = []
   readonly #highWatermarks = new Map<number, number>()
   readonly #logStarts = new Map<number, number>()
@@ -101,7 +110,8 @@ export class LogOracle {
   acknowledged({ facts, node, atMs: sentAtMs }: Sending, base: number, epoch: number | null, nowMs: number): void {
     const { batch } = facts
     const end = base + batch.serials.length
-    // No writer is held to what is acknowledged in an unknown epoch; the records must be there all the same.
+    // An acknowledgement with an unknown epoch is not attributed to any writer. With acks=all, its records must still
+    // be there.
     const leaderEpoch = epoch ?? Number.POSITIVE_INFINITY
     if (batch.acks !== 'all') {
       if (epoch === null) return
@@ -144,7 +154,7 @@ export class LogOracle {
     }
   }
 
-  /** A broker has vouched that an attempt was not carried out. */
+  /** Records that the broker definitely did not execute an attempt. */
   refused(facts: BatchFacts): void {
     facts.possible -= 1
     this.#checkCopies(facts)
@@ -170,7 +180,8 @@ export class LogOracle {
 
   read(asked: Asked, answer: ReadMarks, starts: number, nowMs: number): void {
     this.#checkRange(asked, answer)
-    // What was known at the asking counts for the same run of the node only, and not across a loss.
+    // Compare with the state at request time only if the node has not restarted, and no records were destroyed, since
+    // then.
     const isSameRun = asked.starts === starts
     if (asked.losses === this.destroyed.length) this.#checkMarks(asked, answer, isSameRun)
     const { node } = asked
@@ -233,7 +244,10 @@ export class LogOracle {
     }
   }
 
-  /** `lowest` and `highest`: what this epoch has shown to be committed, at least and at most. */
+  /**
+   * Records an observation of a leader epoch. `lowest` is a high watermark that its writer reported (Infinity for
+   * none), and `highest` is an end offset that it has shown to be committed.
+   */
   #reigned(leaderEpoch: number, writer: number, lowest: number, highest: number, nowMs: number): void {
     const reign = this.#reignOf(leaderEpoch, nowMs)
     if (reign.writer !== null && reign.writer !== writer) {
@@ -244,7 +258,8 @@ export class LogOracle {
     const isLower = lowest < reign.lowest
     if (isHigher) reign.highest = highest
     if (isLower) reign.lowest = lowest
-    // From the newest on: mostly it is the newest that speaks, and it has only risen.
+    // Scan from the newest epoch. Usually the observation is from that epoch and has only risen, so the loop ends at
+    // once.
     for (let i = this.#reigns.length - 1; i >= 0; i--) {
       const other = this.#reigns[i] as Reign
       if (other.leaderEpoch > leaderEpoch) {
@@ -272,7 +287,7 @@ export class LogOracle {
     return reign
   }
 
-  // ── who an offset belongs to
+  // ── the record at each offset
 
   #claim(offset: number, serial: number, leaderEpoch: number | undefined): void {
     const known = this.serials[offset]
@@ -338,19 +353,22 @@ export class LogOracle {
     return `serial ${serial} (${writer})`
   }
 
-  // ── what was done to it
+  // ── trims, restarts and losses
 
   trim(offset: number): void {
     this.#mayStartAt = Math.max(this.#mayStartAt, offset)
   }
 
-  /** The node has nothing but what its disk holds. */
+  /** Forgets a restarted node's reported offsets, since it keeps only what is on its disk. */
   restarted(node: number): void {
     this.#highWatermarks.delete(node)
     this.#logStarts.delete(node)
   }
 
-  /** Whether a record of that leader epoch may be gone from there, acknowledged with acks=all or not. */
+  /**
+   * Whether a record of that leader epoch may legitimately be missing at `offset`, even if it was acknowledged with
+   * acks=all.
+   */
   isExcused(offset: number, leaderEpoch: number): boolean {
     for (const loss of this.destroyed) {
       if (loss.what === 'everything' && isWithin(loss, offset) && leaderEpoch < loss.belowLeaderEpoch) return true
@@ -363,7 +381,8 @@ export class LogOracle {
     if (loss.what === 'writer only') return
     this.#hasLostAcknowledged = true
     for (let offset = loss.from; offset < Math.min(loss.to, this.serials.length); offset++) this.#forget(offset, loss)
-    // A sealed segment without copies is a hole in the middle; elsewhere the log ends where the loss begins.
+    // A sealed segment without replicas leaves a hole in the middle of the log. Any other loss truncates the log where
+    // it begins.
     if (loss.belowLeaderEpoch === Number.POSITIVE_INFINITY) return
     this.acknowledgedEnd = Math.min(this.acknowledgedEnd, loss.from)
     this.#highWatermarks.clear()

@@ -1,6 +1,7 @@
 /**
- * Faults at random, each of a kind that the protocols must survive, at gaps that the seed draws. It never destroys more than
- * they promise to survive: a disk is wiped only while every record and every vote has enough copies elsewhere.
+ * Injects random faults that the protocols must survive, at intervals drawn from the seed. It never exceeds the fault
+ * tolerance that they guarantee: a disk is wiped only while other disks hold enough replicas of every record and every
+ * vote.
  */
 
 import type { NodeId } from '../../base/ids.ts'
@@ -32,7 +33,7 @@ export type Trouble =
   | 'hidden from clients'
   | 'reassignment'
 
-/** Mean gap between two troubles of a kind, in milliseconds; a kind that is missing does not happen. */
+/** Mean interval between two faults of each kind, in milliseconds. A kind that is not listed does not occur. */
 export type Troubles = Readonly<Partial<Record<Trouble, number>>>
 
 export class Nemesis {
@@ -52,7 +53,7 @@ export class Nemesis {
     for (const [trouble, gapMs] of Object.entries(this.#troubles)) this.#later(trouble as Trouble, gapMs)
   }
 
-  /** Ends all faults: everything runs, reaches everything, and is on time. */
+  /** Ends all faults: every node runs, can reach every other node, and is neither stalled nor drifting. */
   heal(): void {
     this.#isOver = true
     const { network, hosts, hiddenFromClients } = this.#cluster
@@ -76,14 +77,14 @@ export class Nemesis {
     })
   }
 
-  /** Nothing of it happens any more once it is over. */
+  /** Schedules `run`, and skips it if `heal` has been called by then. */
   #after(delayMs: number, run: () => void): void {
     this.#cluster.timeline.after(delayMs, null, () => {
       if (!this.#isOver) run()
     })
   }
 
-  /** Whether there was something to strike. */
+  /** Injects one fault. Returns false if the fault had no suitable target. */
   #strike(trouble: Trouble): boolean {
     const cluster = this.#cluster
     const prng = this.#prng
@@ -93,7 +94,7 @@ export class Nemesis {
         return this.#crash(victim.nodeId, prng.between(10, 3000))
       case 'restart':
         if (victim.node === null) return false
-        // Whatever else is over by then: a node that stops because it was told to is started again.
+        // Bypasses `#after`: a node that was told to stop is restarted even if the faults have ended by then.
         cluster.stop(victim.nodeId, () => {
           cluster.timeline.after(prng.between(10, 1000), null, () => cluster.startNode(victim.nodeId))
         })
@@ -185,7 +186,10 @@ export class Nemesis {
     return true
   }
 
-  /** Orders may come from a leader that leads no more, be late or come twice: the writer is alive, and so is another recoverer. */
+  /**
+   * Orders recoveries while the writer, and perhaps another recoverer, is alive. Real orders can do this too: they may
+   * come from a deposed Raft leader, arrive late or arrive twice.
+   */
   #recover(times: number): boolean {
     const { partitions, hosts } = this.#cluster
     if (partitions.length === 0) return false
@@ -195,7 +199,7 @@ export class Nemesis {
     return isAny
   }
 
-  /** Anywhere; now and then the move before is called off instead. */
+  /** Reassigns a partition to random nodes, or occasionally cancels its previous reassignment instead. */
   #reassign(): boolean {
     const { partitions, hosts, tuning } = this.#cluster
     if (partitions.length === 0) return false
@@ -214,12 +218,15 @@ export class Nemesis {
   }
 }
 
-/** Whether everything that was promised survives without this node's disk. */
+/** Whether all durability guarantees still hold without this node's disk. */
 export function canBeWiped(cluster: Cluster, nodeId: NodeId): boolean {
   return isVoteSpare(cluster, nodeId) && areCopiesSpare(cluster, nodeId)
 }
 
-/** All voters are what they were, so that the others are a majority with all their votes and entries. */
+/**
+ * Whether every member still has the disk that the Raft membership lists. If so, the other voters form a majority with
+ * all their votes and entries.
+ */
 function isVoteSpare(cluster: Cluster, nodeId: NodeId): boolean {
   const { leader } = cluster
   if (leader === null || cluster.hosts.length < 3) return false
@@ -236,7 +243,7 @@ const isSeatedAt = ({ metadata, membership }: SimNode, { nodeId, role }: Seat) =
   (membership.filter(seat => seat.role === 'voter').length >= 3 && isSeated(metadata, membership, nodeId))
 
 function areCopiesSpare(cluster: Cluster, nodeId: NodeId): boolean {
-  // A segment of one copy may be placed on this very disk by a command that is under way.
+  // A command in flight may place a segment with a single replica on this disk.
   if (cluster.tuning.minInsync < 2) return false
   const isOther = (segment: Segment, id: NodeId) =>
     id !== nodeId && cluster.diskIdOf(id) === segment.replicas.find(replica => replica.nodeId === id)?.diskId

@@ -1,22 +1,23 @@
 /**
- * The network between nodes: it delays, loses, doubles and reorders messages, and parts of it may be cut, in both directions
- * or in one, for a while or for good. It never changes a message: checksums below see to that.
+ * The simulated network between nodes. It delays, drops, duplicates and reorders messages. Links can be cut in one or
+ * both directions, temporarily or permanently. It never corrupts a message, because checksums in lower layers rule that
+ * out.
  */
 import type { Prng } from '../../base/prng.ts'
 import type { Timeline } from './timeline.ts'
 
 export interface NetworkSettings {
   readonly delayMinMs: number
-  /** Added to the least delay: exponential with this mean, so messages overtake each other. */
+  /** Mean of an exponentially distributed delay that is added to `delayMinMs`, so that messages get reordered. */
   readonly delayMeanMs: number
   readonly loss: number
   readonly doubling: number
-  /** How often a message finds its link clogged, and for how long at most. */
+  /** The probability that a message finds its link clogged. A clog lasts at most `clogMaxMs`. */
   readonly clog: number
   readonly clogMaxMs: number
 }
 
-/** Nothing is lost and nothing overtakes: a connection between two machines on a good day. */
+/** A healthy network: no message is lost or reordered. */
 export const calmNetwork: NetworkSettings = {
   delayMinMs: 0.4,
   delayMeanMs: 0,
@@ -31,7 +32,9 @@ interface Link {
   clogEndMs: number
 }
 
-/** Takes a message away from the network: true when the scenario keeps it, to deliver later or never. */
+/**
+ * Lets a scenario intercept a message. Returns true if the scenario keeps the message, to deliver it later or never.
+ */
 export type Interceptor = (from: number, to: number, message: unknown, deliver: () => void) => boolean
 
 export class Network {
@@ -48,7 +51,7 @@ export class Network {
     this.settings = settings
   }
 
-  /** Carries a message; `deliver` happens once, later, more than once, or never. */
+  /** Sends a message. `deliver` is called later: once, more than once, or never. */
   send(from: number, to: number, message: unknown, deliver: () => void): void {
     this.counts.sent += 1
     for (const intercept of this.interceptors) if (intercept(from, to, message, deliver)) return
@@ -69,7 +72,7 @@ export class Network {
     link.cuts = Math.max(0, link.cuts - 1)
   }
 
-  /** Ends cuts, clogs and whatever scenarios take away. */
+  /** Removes all cuts, clogs and interceptors. */
   healAll(): void {
     this.interceptors.length = 0
     for (const link of this.#links.values()) {
@@ -97,7 +100,7 @@ export class Network {
     if (clog > 0 && this.#prng.chance(clog)) link.clogEndMs = nowMs + this.#prng.float() * clogMaxMs
     const clogged = Math.max(0, link.clogEndMs - nowMs)
     const delayMs = delayMinMs - Math.log(1 - this.#prng.float()) * delayMeanMs + clogged
-    // A message that is under way when the link is cut is lost with it.
+    // A message is lost if its link has been cut while it was in flight.
     this.#timeline.after(delayMs, null, () => {
       if (link.cuts > 0) this.counts.cut += 1
       else deliver()

@@ -1,6 +1,7 @@
 /**
- * One life of a simulated node: production's (`src/node/`), over a simulated clock, disk and network, with a witness that sees all
- * it does. It lives from a start to a crash; what a later life has of it is what the disk kept.
+ * One incarnation of a simulated node: the production node (`src/node/`) on a simulated clock, disk and network, with a
+ * witness that observes all it does. It lasts from a start to a crash. The next incarnation inherits only what the disk
+ * kept.
  */
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
@@ -38,21 +39,21 @@ export interface TopicWanted {
   readonly minInsync: number
 }
 
-/** The world as one life of a node needs it. */
+/** The simulated environment that one incarnation of a node needs. */
 export interface NodeWorld {
   readonly tuning: ClusterTuning
   readonly witness: Witness
   readonly initialMembership: Membership
   readonly nodeIds: readonly NodeId[]
   send(from: Host, to: NodeId, message: PeerMessage): void
-  /** The node introduces itself to the others, now or anew. */
+  /** Connects the node to the other nodes, or reconnects it, announcing its identity. */
   connect(node: SimNode): void
-  /** The node stops by its own decision. */
+  /** Called when the node decides to stop itself. */
   stop(node: SimNode, why: string): void
   trace(host: Host, line: () => string): void
 }
 
-/** Between two reads of the metadata that must be current. */
+/** Mean interval between two linearizable reads of the metadata. */
 const readMeanMs = 500
 const handOverMs = 3000
 
@@ -64,7 +65,7 @@ export class SimNode implements DiskUser {
   readonly #world: NodeWorld
   readonly #prng: Prng
   readonly #store: SimStore
-  /** Boots at the other end of this node's connections. */
+  /** The incarnation of each connected peer. */
   readonly #connected = new Map<NodeId, number>()
   readonly #shown = new Map<number, Shown>()
   readonly #traffic = new Map<number, { bytesIn: number; bytesOut: number }>()
@@ -116,18 +117,18 @@ export class SimNode implements DiskUser {
     if (this.#world.tuning.isIdle !== true) this.#readLater()
   }
 
-  /** Hands over; `onEnd` comes when that is done, or has taken too long. */
+  /** Starts a graceful handover. `onEnd` is called when the handover completes or times out. */
   leave(onEnd: () => void): void {
     this.node.leave(handOverMs, onEnd)
   }
 
-  /** The process is gone. */
+  /** Simulates the end of the process. */
   end(): void {
     this.isGone = true
     this.node.end()
   }
 
-  // ── what it is
+  // ── state
 
   get peer(): Peer {
     return this.node.peer
@@ -190,7 +191,7 @@ export class SimNode implements DiskUser {
     return placeNextSegment(this.node, partition, 'rotation', [])
   }
 
-  // ── what the world brings
+  // ── inputs from the simulation
 
   receive(from: Peer, message: PeerMessage): void {
     this.node.receive(from, message)
@@ -201,14 +202,14 @@ export class SimNode implements DiskUser {
     this.node.gainPeer(peer)
   }
 
-  /** A connection that stands again, with a later boot, is not lost. */
+  /** Reports a lost connection, unless a later incarnation of the peer has already reconnected. */
   losePeer({ nodeId, incarnation }: Peer): void {
     if ((this.#connected.get(nodeId) ?? incarnation) > incarnation) return
     this.#connected.delete(nodeId)
     this.node.losePeer(nodeId)
   }
 
-  /** An order of a scenario's, as a controller would give it. */
+  /** Passes a scenario's order to the node as if it came from the controller. */
   feed(order: ChainOrder): void {
     this.node.partitions.order(order)
   }
@@ -230,13 +231,13 @@ export class SimNode implements DiskUser {
     this.#world.stop(this, 'a sync failed')
   }
 
-  /** `onOutcome` gets null when nobody answered in time. */
+  /** `onOutcome` gets null if no outcome arrived in time. */
   propose(command: Command, onOutcome: (outcome: Outcome | null) => void): void {
     const { proposeTimeoutMs } = this.#world.tuning
     this.node.request(command, 4 * proposeTimeoutMs, result => onOutcome(typeof result === 'string' ? null : result))
   }
 
-  /** Makes the topic that the clients use: an order of the scenario's, carried out by the leader. */
+  /** Proposes the topic that the clients use. The simulation calls this on the Raft leader. */
   createTopic(topicId: TopicId, { partitions, replicas, minInsync }: TopicWanted): void {
     const replication = { replicas, minInsync, flush: 'sync', uncleanSeal: false } as const
     const view = { metadata: this.metadata, isLive: (nodeId: NodeId) => this.node.isLive(nodeId) }
@@ -247,7 +248,10 @@ export class SimNode implements DiskUser {
     this.propose({ do: 'createTopic', ...topic }, () => {})
   }
 
-  /** What clients are shown here never goes back, although a node that reads through others asks now this one, now that. */
+  /**
+   * Keeps the high watermark and leader epoch that clients see here from decreasing. A node that reads through other
+   * nodes may ask a different one each time.
+   */
   show(partition: number, now: Shown): Shown {
     const before = this.#shown.get(partition)
     const shown: Shown = {
@@ -258,9 +262,9 @@ export class SimNode implements DiskUser {
     return shown
   }
 
-  // ── its ports
+  // ── ports
 
-  /** A stalled process takes up its timers when it goes on, each once. */
+  /** The node's clock. Timers that expire while the process is stalled fire once each when it resumes. */
   #clock(): Clock {
     const { clock, timeline } = this.host
     return {
@@ -307,7 +311,10 @@ export class SimNode implements DiskUser {
     this.#world.stop(this, sentence)
   }
 
-  /** A read that must see everything that was committed anywhere before it was asked. */
+  /**
+   * Schedules periodic linearizable reads. Each must see everything that was committed on any node before the read
+   * began.
+   */
   #readLater(): void {
     this.host.timeline.after(-Math.log(1 - this.#prng.float()) * readMeanMs, this, () => {
       const { witness } = this.#world

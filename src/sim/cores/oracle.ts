@@ -1,9 +1,9 @@
 /**
- * Reads a history and says what must never happen but did. It shares no code with the cores and knows nothing of the inside of
- * the cluster: only what clients were told, what they read, and which losses the faults of the run excuse.
+ * Checks a history for violated guarantees. The oracle shares no code with the cores and knows no cluster internals. It
+ * sees only the responses that clients received, the records they read, and the losses that the run's faults excuse.
  *
- * What can be judged as it happens is judged by `take`, so that a run can stop at the event that broke it; what needs
- * the whole log, by `finish`, after the last reading.
+ * `take` checks what can be checked immediately, so that a run can stop at the offending event. `finish` runs the
+ * checks that need the whole log, after the final read.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Anomaly, AnomalyKind } from './anomalies.ts'
@@ -12,12 +12,12 @@ import type { History, HistoryEvent } from './history.ts'
 import { lookLast, type Promised } from './last-look.ts'
 import { type Asked, type BatchFacts, LogOracle, type Sending } from './log-oracle.ts'
 
-/** Bound of what one history reports: the first ones tell the story. */
+/** Limit on the anomalies reported for one history. The first ones are the informative ones. */
 const anomaliesMax = 20
 
 export const leastPromised: Promised = { copiesMin: 1, tellsWriterLosses: false, leaseMs: null }
 
-/** Judges a whole history. */
+/** Checks a whole history and returns its anomalies. */
 export function judge(history: History, promised: Partial<Promised> = {}): readonly Anomaly[] {
   const oracle = new Oracle(promised)
   for (const event of history.events) oracle.take(event)
@@ -29,12 +29,12 @@ export class Oracle {
   readonly anomalies: Anomaly[] = []
   readonly #promised: Promised
   readonly #logs = new Map<number, LogOracle>()
-  /** By request number. */
+  /** Indexed by request number. */
   readonly #sendings: (Sending | undefined)[] = []
   readonly #askings: (Asked | undefined)[] = []
   readonly #batches = new Map<ProduceRequest, BatchFacts>()
   readonly #batchBySerial: (BatchFacts | undefined)[] = []
-  /** How often each node has started again. */
+  /** How often each node has restarted. */
   readonly #starts = new Map<number, number>()
   /** The newest epoch that each producer id has used. */
   readonly #producerEpochs = new Map<number, number>()
@@ -88,7 +88,9 @@ export class Oracle {
     }
   }
 
-  /** Judges what was read last; to be called once, behind the last reading. Without one there is nothing to add. */
+  /**
+   * Checks the results of the final read. Call it once, after that read. It skips partitions that had no final read.
+   */
   finish(): void {
     const batches = [...this.#batches.values()]
     for (const log of this.#logs.values()) {

@@ -1,12 +1,14 @@
 /**
- * A client that produces to one partition. Plain ones retry and so may write a batch twice, or in another order; idempotent
- * ones number their batches, keep up to five of them open, and repeat them under the same numbers until each is acknowledged.
+ * A client that produces to one partition. A non-idempotent producer retries, so it may duplicate or reorder batches.
+ * An idempotent producer numbers its batches, keeps up to five open, and retries each with the same sequence number
+ * until it is acknowledged.
  *
- * An idempotent producer that cannot go on (its first open batch is refused for its sequence, or has been tried for too long)
- * does as Kafka's clients do: it gives up all open batches, whose fate stays unknown for ever, and begins a new epoch or with
- * a new id at sequence 0. What is still on its way under the old epoch must not be written behind what the new one writes.
+ * An idempotent producer gets stuck if its first open batch is rejected for its sequence number or has been retried too
+ * often. It then does as Kafka's clients do: it abandons all open batches, whose outcome stays unknown, and restarts at
+ * sequence 0 with a new epoch or a new id. Batches of the old epoch that are still in flight must not be appended after
+ * batches of the new one.
  *
- * All times and counts are drawn once per client, so that patient and hasty ones meet in one run.
+ * All timeouts and counts are drawn once per client, so that one run mixes clients with long and short timeouts.
  */
 import type { Prng } from '../../base/prng.ts'
 import type { ProduceAnswer, ProduceRequest } from './client-door.ts'
@@ -24,9 +26,12 @@ export interface ProducerStyle {
   readonly backoffMs: number
   /** Attempts after which a batch is given up. */
   readonly attemptsMax: number
-  /** Repeats only the first open batch at a time, as the Java client does; else all of them in order, as librdkafka does. */
+  /**
+   * Whether it retries only the first open batch at a time, as the Java client does. Otherwise it retries all of them
+   * in order, as librdkafka does.
+   */
   readonly repeatsOneByOne: boolean
-  /** How often it does not hear an acknowledgement, and so repeats what is in the log. */
+  /** The probability that it ignores an acknowledgement, and so retries a batch that is already in the log. */
   readonly deafness: number
 }
 
@@ -47,7 +52,10 @@ export function drawStyle(prng: Prng, pauseMs: number): ProducerStyle {
   }
 }
 
-/** One that every partition has: patient and sure, so that a partition that can be written is seen to be written. */
+/**
+ * The style of one producer on every partition: acks=all and many retries, so that a writable partition is observed to
+ * be writable.
+ */
 export function steadyStyle(prng: Prng, pauseMs: number): ProducerStyle {
   return {
     ...drawStyle(prng, pauseMs),
@@ -62,11 +70,11 @@ export function steadyStyle(prng: Prng, pauseMs: number): ProducerStyle {
 interface OpenBatch {
   readonly batch: ProduceRequest
   attempts: number
-  /** The attempt under way; -1 while it waits for its next one. */
+  /** The request number of the attempt in flight, or -1 while the batch waits for its next attempt. */
   request: number
   /** When to give up the attempt, or to begin the next one. */
   dueMs: number
-  /** Settled or given up: answers that still come are no longer of interest. */
+  /** The batch is acknowledged or abandoned, so the producer ignores later responses. */
   isClosed: boolean
 }
 
@@ -77,15 +85,18 @@ export class Producer {
   readonly #partition: number
   readonly #writer: KnownWriter
   readonly #alarm: Alarm
-  /** In the order of their sequences. */
+  /** In sequence number order. */
   #open: OpenBatch[] = []
   #nextBatchAtMs: number
   #producerId = -1
   #producerEpoch = -1
   #sequence = 0
-  /** This producer id has an acknowledged batch: the partition knows it, and batches may follow each other at once. */
+  /**
+   * Whether this producer id has an acknowledged batch. If so, the partition knows the producer, and batches may be
+   * pipelined.
+   */
   #isIntroduced = true
-  /** How often the first open batch was refused for its sequence. */
+  /** How often the first open batch was rejected for its sequence number. */
   #strikes = 0
 
   constructor(workload: Workload, prng: Prng, partition: number, style: ProducerStyle) {
@@ -101,7 +112,7 @@ export class Producer {
     this.#alarm.set(this.#nextBatchAtMs)
   }
 
-  /** Does what is due, whatever it was that woke it, and sees to being woken again. */
+  /** Does all work that is due, regardless of what woke the producer, and schedules the next wake-up. */
   #goOn(): void {
     const { nowMs } = this.#workload.door
     this.#timeOut(nowMs)
@@ -114,11 +125,11 @@ export class Producer {
       this.#repeat(nowMs, this.#writer.node)
       this.#begin(nowMs, this.#writer.node)
     }
-    // What is overdue waits for one before it, not for time.
+    // An overdue batch needs no alarm: it is waiting for an earlier batch.
     for (const entry of this.#open) if (entry.dueMs > nowMs) this.#alarm.set(entry.dueMs)
   }
 
-  /** Waits for what is under way and begins nothing. */
+  /** Waits for the requests in flight and sends no new ones. */
   #finish(): void {
     this.#writer.stop()
     for (const entry of this.#open) entry.isClosed ||= entry.request < 0
@@ -135,7 +146,7 @@ export class Producer {
     }
   }
 
-  /** Sends again what waits for it, the oldest first; nothing overtakes what is not due yet. */
+  /** Retries the batches that await a retry, oldest first. No batch overtakes one whose backoff has not expired. */
   #repeat(nowMs: number, writer: number): void {
     for (const entry of this.#open) {
       if (entry.request < 0) {
@@ -228,7 +239,10 @@ export class Producer {
     this.#strikes = 0
   }
 
-  /** It came to nothing, as far as can be told: the batch waits for its next attempt, or has had enough of them. */
+  /**
+   * Handles an attempt that seems to have failed: schedules a retry, or gives the batch up after `attemptsMax`
+   * attempts.
+   */
   #attemptEnded(entry: OpenBatch): void {
     this.#workload.waiting -= 1
     entry.request = -1
@@ -245,7 +259,8 @@ export class Producer {
   #heed(entry: OpenBatch, error: string): void {
     switch (error) {
       case 'OUT_OF_ORDER_SEQUENCE_NUMBER':
-        // Behind an open one it may be right. The first of all may have met a writer of the past, so it asks again, but not for ever.
+        // The error may be legitimate for a batch behind another open one. The first open batch may have reached a
+        // stale writer, so the producer looks up the writer and retries, a limited number of times.
         if (entry !== this.#open[0]) break
         this.#writer.forget()
         this.#strikes += 1
@@ -286,8 +301,8 @@ export class Producer {
   #introduce(): void {
     this.#producerId = this.#workload.takeProducerId()
     this.#producerEpoch = 0
-    // A partition takes any first sequence of a producer that it does not know; so the end of the range is soon reached. And
-    // for the same reason nothing may follow the first batch before it is known to be there.
+    // A partition accepts any first sequence number from an unknown producer, so some producers start just before the
+    // wraparound. For the same reason, no second batch may be sent until the first is acknowledged.
     this.#sequence = this.#prng.chance(0.1) ? sequenceCount - this.#prng.between(1, 30) : 0
     this.#isIntroduced = false
   }

@@ -1,7 +1,7 @@
 /**
- * What messages promise, held against the sender's disk: whoever says that it has voted, or has entries, batches or a fence,
- * has them where a crash does not take them away. A promise that a node breaks here would be found by its consequences too,
- * but only by a crash in the right millisecond.
+ * Checks messages against the sender's disk. A node that claims to have voted, or to hold entries, batches or a fence,
+ * must have made them durable. A false claim would also show through its consequences, but only if the node crashed in
+ * the right millisecond.
  */
 import type { ChainMessage } from '../../chain/messages.ts'
 import type { Membership } from '../../raft/membership.ts'
@@ -11,7 +11,7 @@ import type { SimDisk } from './disk.ts'
 import type { Host } from './host.ts'
 import type { DiskImage } from './image.ts'
 
-/** Why the message says more than the disk, as a sentence; null when it does not. */
+/** Returns a description of what the Raft message claims and the disk lacks, or null if the disk backs the message. */
 export function whyUnkeptRaft(disk: DiskImage, message: Message): string | null {
   const { hardState } = disk
   const term = hardState?.term ?? 0
@@ -24,7 +24,7 @@ export function whyUnkeptRaft(disk: DiskImage, message: Message): string | null 
       return isKept ? null : `its vote for node ${candidate} in term ${message.term} is not on its disk`
     }
     case 'appendAck':
-      // In a later term the log may have been cut since.
+      // In a later term, the log may have been truncated since.
       if (term > message.term || lastIndexOf(disk) >= message.index) return null
       return `it acknowledges entry ${message.index}; its disk ends at ${lastIndexOf(disk)}`
     default:
@@ -34,7 +34,10 @@ export function whyUnkeptRaft(disk: DiskImage, message: Message): string | null 
 
 const lastIndexOf = ({ entries, snapshot }: DiskImage): number => entries.at(-1)?.index ?? snapshot?.index ?? 0
 
-/** What is cut or dropped by now was decided by others, and is not asked for. */
+/**
+ * The same check for chain messages. It skips sealed and dropped segments, because other nodes decided to truncate or
+ * drop those.
+ */
 export function whyUnkeptChain({ durable, written }: SimDisk, message: ChainMessage): string | null {
   if (message.type !== 'ack' && message.type !== 'recoveryAck' && message.type !== 'fenceReply') return null
   const image = written.segments.get(message.segment)
@@ -52,7 +55,10 @@ export function whyUnkeptChain({ durable, written }: SimDisk, message: ChainMess
   return fence >= message.epoch ? null : `it says that ${what} is fenced with ${message.epoch}; its disk has ${fence}`
 }
 
-/** Whether so many voters have it that no leader can come without it. What a disk had that was wiped since, it had. */
+/**
+ * Whether a majority of voters has the entry on disk, so that every future leader has it. A disk that has been wiped
+ * since counts as having had it.
+ */
 export function isDurableOnMajority(entry: RaftEntry, membership: Membership, hosts: readonly Host[]): boolean {
   const voters = membership.filter(({ role }) => role === 'voter')
   const having = voters.filter(({ nodeId, diskId }) => {

@@ -1,9 +1,9 @@
 /**
- * Clients that read. A follower goes through a partition from its start at one kind of node, changes nodes now and then, and
- * at times goes back to see again what it saw; a sampler looks here and there at random nodes. At the end everything is read
- * at every node.
+ * Clients that read. A `follower` reads a partition from its start at one kind of node, switches nodes occasionally,
+ * and sometimes rewinds to reread records. A `sampler` reads random offsets at random nodes. At the end of a run,
+ * everything is read at every node.
  *
- * They check nothing themselves: what was asked and answered is in the history.
+ * The readers check nothing themselves: their requests and the responses go into the history.
  */
 import type { Prng } from '../../base/prng.ts'
 import type { ReadAnswer } from './client-door.ts'
@@ -14,7 +14,7 @@ export interface ReaderStyle {
   readonly kind: 'follower' | 'sampler'
   readonly at: 'writer' | 'others' | 'any'
   readonly recordsMax: number
-  /** Mean time until it looks again for news. */
+  /** Mean time until the reader polls again for new records. */
   readonly pauseMs: number
   readonly changesNode: number
   readonly goesBack: number
@@ -36,7 +36,7 @@ export function drawSamplerStyle(prng: Prng, pauseMs: number): ReaderStyle {
 }
 
 const timeoutMs = 800
-/** Readers that go back mostly go back a little: the whole log is read again at the end. */
+/** Limit on most rewinds. Short ones suffice, because the whole log is read again at the end. */
 const backRecordsMax = 150
 
 export class Reader {
@@ -48,7 +48,7 @@ export class Reader {
   #partition: number
   #node: number | null = null
   #position = 0
-  /** Which question is waited for; answers to others come too late. */
+  /** The number of the awaited request. Responses to earlier requests are ignored. */
   #question = 0
   #isWaiting = false
   #dueMs = 0
@@ -105,7 +105,7 @@ export class Reader {
   #chooseSample(): void {
     this.#partition = this.#prng.between(0, this.#workload.door.partitions)
     const { logStart, highWatermark } = this.#workload.seenOf(this.#partition)
-    // Often right at the end, where the question is what the node holds to be committed.
+    // Often reads right at the high watermark, which tests what the node considers committed.
     const isAtEnd = logStart >= highWatermark || this.#prng.chance(0.5)
     this.#position = isAtEnd ? highWatermark : this.#prng.between(logStart, highWatermark)
   }
@@ -132,7 +132,7 @@ export class Reader {
     if (lowest < this.#position) this.#position = this.#prng.between(lowest, this.#position)
   }
 
-  /** The node would not answer this: what is asked for may be gone, or another node may know better. */
+  /** Handles an error response. The offset may have been deleted, or another node may be able to serve it. */
   #wander(): void {
     const { logStart } = this.#workload.seenOf(this.#partition)
     if (this.#position < logStart) this.#position = logStart

@@ -1,6 +1,7 @@
 /**
- * One run of a cluster: faults and load for a while (safety), then everything is healed and must work again within a bound
- * (liveness: L1 to L4), then everything is read from every node and held against what the clients were told.
+ * One run of a simulated cluster. First it applies faults and load (safety). Then it heals all faults, and the cluster
+ * must recover within a time limit (liveness: L1 to L4). Finally it reads everything from every node and compares that
+ * with the responses the clients received.
  */
 import { Prng } from '../../base/prng.ts'
 import { isReleased } from '../../chain/segment.ts'
@@ -15,10 +16,10 @@ import type { Anomaly } from './witness.ts'
 
 export interface ClusterScenario {
   readonly name: string
-  /** What it shows, in a sentence. */
+  /** What the scenario demonstrates, in one sentence. */
   readonly title: string
   readonly conditions?: (drawn: Conditions, prng: Prng) => Conditions
-  /** The story; without one, `troubledMs` of random faults. */
+  /** The scenario's script. The default is `troubledMs` of random faults. */
   readonly run?: (run: ClusterRun) => void
 }
 
@@ -30,11 +31,11 @@ export interface ClusterReport {
   readonly events: number
   readonly virtualMs: number
   readonly counts: Map<string, number>
-  /** When it is broken: what everything looked like then. */
+  /** A dump of the cluster's state, if the run failed. */
   readonly state?: string
 }
 
-/** After the end of all faults, so long until the cluster must be whole and writable again. */
+/** Time limit, after all faults have ended, for the cluster to be fully replicated and writable again. */
 const healedLimitMs = 30_000
 const restMs = 3000
 const quietLimitMs = 60_000
@@ -48,9 +49,9 @@ export class ClusterRun {
   readonly nemesis: Nemesis
   readonly conditions: Conditions
   readonly prng: Prng
-  /** Points of its story that the run got to, and how often. */
+  /** The named points of the scenario that the run reached, and how often. */
   readonly reached = new Map<string, number>()
-  /** Partitions of which too many disks were destroyed: they must not lie, and need not work. */
+  /** Partitions that lost too many disks. They may stay unavailable, but must not return wrong data. */
   readonly given = new Set<number>()
   #told = 0
 
@@ -84,7 +85,7 @@ export class ClusterRun {
     this.#tell()
   }
 
-  /** What the oracle found goes where the run looks for what broke it. */
+  /** Passes the oracle's new anomalies to the witness, which collects the failures of the run. */
   #tell(): void {
     const { anomalies } = this.oracle
     for (; this.#told < anomalies.length; this.#told++) {
@@ -93,7 +94,7 @@ export class ClusterRun {
     }
   }
 
-  /** Random faults for a while. */
+  /** Injects random faults for `troubledMs`. */
   trouble(): void {
     this.nemesis.start()
     this.cluster.run(this.conditions.troubledMs)
@@ -104,16 +105,16 @@ export class ClusterRun {
     this.cluster.note(`reached: ${point}`)
   }
 
-  /** More copies of a partition's records were destroyed than it tolerates: what lay in [from, to) is excused. */
+  /** Excuses the loss of offsets [from, to), after more replicas were destroyed than the partition tolerates. */
   giveUp(partition: number, from: number, to: number): void {
     this.given.add(partition)
-    // An unsealed segment that nobody can seal is where the log ends; a sealed one is a hole.
+    // A lost segment that is unsealed cannot be sealed, so the log ends there. A lost sealed segment leaves a hole.
     const belowLeaderEpoch = to === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : Number.POSITIVE_INFINITY
     const loss = { partition, from, to, belowLeaderEpoch, what: 'everything' } as const
     this.history.note({ type: 'destroyed', atMs: this.cluster.nowMs, ...loss })
   }
 
-  /** Heals everything, and holds the cluster to its promises. */
+  /** Heals all faults, and then checks the cluster's guarantees. */
   finish(): void {
     const { cluster } = this
     this.nemesis.heal()
@@ -133,7 +134,8 @@ export class ClusterRun {
     if (!cluster.until(() => this.clients.isQuiet, quietLimitMs)) {
       cluster.witness.report('no answer', `requests wait for ever`)
     }
-    // Attempts that their clients gave up are still carried out; the log must be at rest when it is read.
+    // Requests that their clients abandoned may still be executed. The log must have stopped changing before it is
+    // read.
     cluster.run(restMs)
     this.#expect(
       'L3 healed',
@@ -163,14 +165,14 @@ export class ClusterRun {
     this.#readEverything()
   }
 
-  /** Partitions that must work again. */
+  /** The partitions that must become available again. */
   #kept(): number[] {
     return this.cluster.partitions.map(({ index }) => index).filter(index => !this.given.has(index))
   }
 
   #expect(kind: string, isTrue: () => boolean, why: () => string): void {
     const { cluster } = this
-    // Asked now and then: the questions look at everything.
+    // Polls only every 100 ms, because the conditions scan the whole cluster.
     for (let waitedMs = 0; waitedMs < healedLimitMs; waitedMs += 100) {
       if (cluster.isBroken || isTrue()) return
       cluster.run(100)
@@ -235,7 +237,10 @@ function describe(cluster: Cluster, index: number): string {
   return `partition ${index}: segment ${id} ${state} from ${base}, writer ${writer}, replicas ${replicas.map(r => r.nodeId)}`
 }
 
-/** Partitions that were sent to certain nodes and are not there, alone, with the first of them writing; as sentences. */
+/**
+ * Describes each unfinished reassignment. A reassigned partition must be on exactly the assigned nodes, with the first
+ * of them as its writer.
+ */
 function astray(cluster: Cluster, given: ReadonlySet<number>): string[] {
   return cluster.partitions.flatMap(({ index }) => {
     const record = cluster.record(index)
@@ -259,7 +264,7 @@ function astray(cluster: Cluster, given: ReadonlySet<number>): string[] {
   })
 }
 
-/** Sealed segments that lack copies, and unsealed ones that are not open, as sentences. */
+/** Describes each segment that is under-replicated, or is still being sealed, deleted or released. */
 function unhealed(cluster: Cluster, given: ReadonlySet<number>): string[] {
   const { replicas } = cluster.tuning
   return cluster.partitions.flatMap(({ index }) =>
@@ -283,7 +288,7 @@ function unhealed(cluster: Cluster, given: ReadonlySet<number>): string[] {
   )
 }
 
-/** Partitions whose writer has something that is not committed, or that not every replica knows to be, as sentences. */
+/** Describes each partition whose writer has uncommitted records, or has a replica whose high watermark lags. */
 function uncommitted(cluster: Cluster, given: ReadonlySet<number>): string[] {
   return cluster.partitions.flatMap(partition => {
     if (given.has(partition.index)) return []
@@ -295,7 +300,7 @@ function uncommitted(cluster: Cluster, given: ReadonlySet<number>): string[] {
   })
 }
 
-/** Whether all nodes have applied the same metadata; null when they have. */
+/** Describes the first node whose applied metadata differs from the reference. Returns null if all nodes agree. */
 function disagreement(cluster: Cluster): string | null {
   const { reference, referenceIndex } = cluster.witness
   for (const node of cluster.live) {

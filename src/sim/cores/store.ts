@@ -1,7 +1,7 @@
 /**
- * A node's store over the simulated disk. What its chain core reads is as a store has it that keeps recent bytes in memory and the
- * rest on disk: now and then a question about a segment is answered `later`, and some milliseconds after that everything of the
- * segment is at hand for a while. What is durable is told for each kind by itself, one now and then later than the others.
+ * A `NodeStore` on the simulated disk. It imitates a store that keeps recent bytes in memory and the rest on disk: a
+ * read of a segment occasionally returns `later`, and a few milliseconds afterwards the whole segment is cached for a
+ * while. Durability is reported separately for each kind of record, and occasionally late for one kind.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -17,10 +17,10 @@ import type { Owner } from './timeline.ts'
 const laterChance = 0.03
 const fetchMsMax = 5
 const keptMsMax = 300
-/** How often one kind of record is heard of later than it is durable, and by how much at most. */
+/** The probability that the durability of one kind of record is reported late, and the longest such delay. */
 const lateChance = 0.1
 const lateMsMax = 10
-/** Keeps two that are due together in their order. */
+/** A minimal gap that keeps two notifications in order when they are due at the same time. */
 const leastMs = 1e-6
 
 type Kind = DiskRecord['kind']
@@ -32,12 +32,12 @@ export class SimStore implements NodeStore {
   readonly #commitOf: (segment: SegmentId) => Offset | null
   readonly #fetching = new Set<SegmentId>()
   readonly #keptUntilMs = new Map<SegmentId, number>()
-  /** When the latest news of each kind come: they stay in their order. */
+  /** When the latest durability notification of each kind is due. Notifications of one kind stay in order. */
   readonly #newsMs = new Map<Kind, number>()
   readonly stuckBytesMax: number
   onLoaded: (segment: SegmentId) => void = () => {}
 
-  /** `commitOf`: of a segment that this node writes; null for any other. */
+  /** `commitOf` returns the commit offset of a segment that this node writes, and null for any other segment. */
   constructor(
     host: Host,
     owner: Owner,
@@ -64,7 +64,7 @@ export class SimStore implements NodeStore {
     this.#host.disk.write({ kind: 'identity', identity })
   }
 
-  /** What is dropped is gone at once. */
+  /** Always false, because a dropped segment leaves no files on the simulated disk. */
   hasFiles(): boolean {
     return false
   }
@@ -77,7 +77,7 @@ export class SimStore implements NodeStore {
     return this.#image.restored(this.#host.standing)
   }
 
-  /** The disk has these records: the node hears so. */
+  /** Notifies the node that these records are durable. */
   onSynced(node: Node, records: readonly DiskRecord[]): void {
     const raft = records.findLast(record => record.kind === 'raft')
     const chain = records.findLast(record => record.kind === 'chain')

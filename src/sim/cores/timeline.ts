@@ -1,17 +1,17 @@
 /**
- * Virtual time for a whole cluster: a heap of things that happen, each at its moment, one after the other. Nothing waits for a
- * promise: the cores are functions, so a step is over when it returns, and a simulated second costs what its events cost. (The
- * one-node simulator runs drivers, which do wait: `sim/fakes/scheduler.ts`.)
+ * Virtual time for a whole cluster: a heap of events that run one at a time, in order of their due time. Nothing awaits
+ * a promise, because the cores are synchronous functions. A simulated second therefore costs only the CPU time of its
+ * events. (The single-node simulator runs drivers, which do await: see `sim/fakes/scheduler.ts`.)
  */
 
-/** Whoever owns an event says whether it still happens: what a process had in hand ends with it. */
+/** The owner of scheduled events. Once it is gone, its events are skipped, as when a process dies. */
 export interface Owner {
   readonly isGone: boolean
 }
 
 interface Event {
   readonly dueMs: number
-  /** In the order of asking, between events that are due at the same time. */
+  /** Breaks ties: events that are due at the same time run in the order in which they were scheduled. */
   readonly tie: number
   readonly owner: Owner | null
   readonly run: () => void
@@ -34,12 +34,12 @@ export class Timeline {
     return this.#events
   }
 
-  /** How many are still to happen. */
+  /** How many events are pending. */
   get waiting(): number {
     return this.#heap.length
   }
 
-  /** Over what `mix` was told: equal for two runs of one seed. */
+  /** A hash of all values passed to `mix`. Two runs with the same seed have the same hash. */
   get hash(): string {
     return (this.#hash >>> 0).toString(16).padStart(8, '0')
   }
@@ -62,7 +62,7 @@ export class Timeline {
     heap[at] = event
   }
 
-  /** Lets the next thing happen; false when there is none before `untilMs`, which it then is. */
+  /** Runs the next event. If none is due by `untilMs`, advances the time to `untilMs` and returns false. */
   step(untilMs: number): boolean {
     const next = this.#heap[0]
     if (next === undefined || next.dueMs > untilMs) {
@@ -78,7 +78,7 @@ export class Timeline {
     return true
   }
 
-  /** The last one takes the first one's place, and sinks to its own. */
+  /** Removes the heap's root: moves the last event there and sifts it down. */
   #removeFirst(): void {
     const heap = this.#heap
     const event = heap.pop() as Event

@@ -20,7 +20,7 @@ export class Trimmer {
     if (this.#workload.isStopping) return
     const partition = this.#prng.between(0, door.partitions)
     const seen = this.#workload.seenOf(partition)
-    // Mostly the older half goes, at times all that has been seen.
+    // Usually deletes up to half of the records seen, and occasionally all of them.
     const share = this.#prng.chance(0.1) ? 1 : this.#prng.float() * 0.5
     const offset = seen.logStart + Math.floor((seen.highWatermark - seen.logStart) * share)
     if (offset > seen.logStart) trim(this.#workload, partition, offset)
@@ -32,7 +32,7 @@ export class Trimmer {
   }
 }
 
-/** Asks once; whether it was done is in the history. */
+/** Sends one request to advance the log start offset. The history records whether it succeeded. */
 export function trim(workload: Workload, partition: number, offset: number, onDone: () => void = () => {}): void {
   const { door, history } = workload
   workload.count('trims')

@@ -1,4 +1,7 @@
-/** The sizes and times of a simulated cluster: small, so that everything that happens once a day happens every second. */
+/**
+ * The sizes and timeouts of a simulated cluster. They are small, so that an event that happens daily in production
+ * happens every second.
+ */
 import type { SegmentLimits } from '../../chain/events.ts'
 import type { ChainSettings } from '../../chain/settings.ts'
 import type { LivenessSettings } from '../../cluster/control/liveness.ts'
@@ -8,18 +11,20 @@ import type { RaftSettings } from '../../raft/events.ts'
 
 export interface ClusterTuning {
   readonly nodes: number
-  /** Of each node, from node 1 on. Left out where all have both roles. */
+  /** The role of each node, starting with node 1. Omitted if all nodes have both roles. */
   readonly roles?: readonly NodeRole[]
-  /** The first members of Raft: all nodes, or one that lets the others in. */
+  /** The initial Raft members: all nodes, or a single node that the others join. */
   readonly founders: 'all' | 'one'
   readonly partitions: number
   readonly replicas: number
   readonly minInsync: number
   /** `tidelog.segment.writer=rotate`: each segment has another writer. */
   readonly rotates: boolean
-  /** As a topic's configs give them. Left out for none but `chain.rollRecords`. */
+  /** The limits that a topic's configs would set. If omitted, only `chain.rollRecords` limits a segment. */
   readonly segmentLimits?: SegmentLimits
-  /** Nodes do not confirm their metadata now and then, which tests those reads and keeps them busy. */
+  /**
+   * Disables the nodes' periodic linearizable metadata reads, which otherwise test that path and keep the nodes busy.
+   */
   readonly isIdle?: boolean
   readonly tickMs: number
   readonly raftTickMs: number

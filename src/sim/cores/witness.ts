@@ -1,7 +1,7 @@
 /**
- * Watches a simulated cluster and checks, after every step, what must hold at all times (the invariants I1 to I14 of
- * docs/internals/protocol.md; what only clients can see is the oracle's). It looks at what nodes write, send and apply, and at what their
- * disks hold; it decides by its own arithmetic and believes no node.
+ * Observes a simulated cluster and checks invariants I1 to I14 of docs/internals/protocol.md after every step. (The
+ * oracle checks what only clients can see.) The witness inspects what nodes write, send and apply, and what their disks
+ * hold. It computes its own verdicts and trusts no node's state.
  */
 import type { LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../../base/ids.ts'
 import type { InvariantViolation } from '../../base/invariant.ts'
@@ -33,7 +33,7 @@ export interface Anomaly {
   readonly atMs: number
 }
 
-/** How often a run got to the places that matter. */
+/** Coverage counters: how often a run reached each important event. */
 export interface Reached {
   elections: number
   recoveries: number
@@ -43,20 +43,25 @@ export interface Reached {
   snapshotsInstalled: number
   fences: number
   tailCopies: number
-  /** Bytes that the chain had to wait for. */
+  /** How often the chain core had to wait for data to be loaded from disk. */
   loads: number
   replacedInPlace: number
-  /** Segments that the node with the only copy went on with after a restart. */
+  /** Segments that their only replica continued to write after a restart. */
   resumed: number
   currentReads: number
 }
 
-/** What has been seen of one segment, whoever has it. */
+/** What the witness has seen of one segment, across all nodes. */
 interface SegmentFacts {
   readonly partition: PartitionKey
-  /** The checksum of the batch at each base offset: there is one content per segment and offset, ever. */
+  /**
+   * The checksum of the batch at each base offset. A given segment and offset must never have two different contents.
+   */
   readonly contents: Map<number, number>
-  /** The node and boot that appended normally, by write epoch: a new one comes only with a restart of the only copy. */
+  /**
+   * The node and incarnation that appended as the writer, by write epoch. A segment gets a new write epoch only when
+   * its only replica restarts.
+   */
   readonly writers: Map<number, string>
   sealed: Segment | null
 }
@@ -77,9 +82,9 @@ export class Witness {
     resumed: 0,
     currentReads: 0,
   }
-  /** Hears of records that may be gone: only their writer had vouched for them. */
+  /** Called with a range of records that may be lost, because only their writer had acknowledged them. */
   onDropped: (dropped: { index: number; from: Offset; to: Offset; leaderEpoch: number }) => void = () => {}
-  /** The metadata after every committed command, as the log says it. */
+  /** The reference metadata: the result of applying every committed command of the log. */
   reference = new Metadata()
   referenceIndex = 0
   readonly #hosts: readonly Host[]
@@ -88,12 +93,15 @@ export class Witness {
   readonly #entries = new Map<LogIndex, { readonly term: Term; readonly data: Buffer }>()
   readonly #leaders = new Map<Term, string>()
   readonly #segments = new Map<SegmentId, SegmentFacts>()
-  /** By disk and segment: the highest fence that was durable. */
+  /** The highest fence epoch that has been durable, by disk and segment. */
   readonly #fences = new Map<string, number>()
   /** By partition: the end of what was acknowledged to a producer with acks=all. */
   readonly #acked = new Map<PartitionKey, Offset>()
   readonly #shown = new Map<PartitionKey, Offset>()
-  /** By partition: how far any disk ever had it. Behind a seal, that is what only the writer vouched for. */
+  /**
+   * By partition: the highest end offset that any disk ever had. Offsets beyond a seal were acknowledged by the writer
+   * alone, if at all.
+   */
   readonly #written = new Map<PartitionKey, Offset>()
   readonly #versions = new Map<PartitionKey, number>()
   readonly #requests = new Set<TopicId>()
@@ -125,13 +133,16 @@ export class Witness {
     this.#leaders.set(term, who)
   }
 
-  /** What a message promises is on the sender's disk before it goes out. */
+  /** Checks that what a Raft message claims is durable on the sender's disk before the message is sent. */
   onRaftSend(node: SimNode, message: Message): void {
     const why = whyUnkeptRaft(node.host.disk.durable, message)
     if (why !== null) this.report('told before durable', `node ${node.host.nodeId}: ${why}`)
   }
 
-  /** A node applies an entry: the first to do so decides what everybody else must see there. */
+  /**
+   * Called when a node applies an entry. The first node to apply an index defines the entry that all others must apply
+   * there.
+   */
   onEntry(node: SimNode, entry: RaftEntry): void {
     const known = this.#entries.get(entry.index)
     if (known === undefined) {
@@ -155,7 +166,7 @@ export class Witness {
     }
   }
 
-  /** A leader vouches that nothing committed before the read was asked lies behind `index`. */
+  /** Checks a linearizable read: `index` must cover everything that was committed before the read began. */
   onReadReady(node: SimNode, committedWhenAsked: number, index: number): void {
     this.reached.currentReads += 1
     if (index >= committedWhenAsked) return
@@ -185,7 +196,10 @@ export class Witness {
     }
   }
 
-  /** What the only copy lost in the crash was nowhere else, and told to nobody: other records may take its place. */
+  /**
+   * Forgets the batches that a segment's only replica lost in a crash. They existed nowhere else and were never
+   * acknowledged, so other records may take their offsets.
+   */
   #noteResumed(key: PartitionKey, nodeId: NodeId): void {
     this.reached.resumed += 1
     const open = this.#partition(key)?.chain.at(-1)
@@ -202,14 +216,14 @@ export class Witness {
     return record === null ? null : { id, record }
   }
 
-  // ── chains, as the metadata has them
+  // ── segment chains in the metadata
 
   #checkPartition(id: PartitionId, before: Partition | null, after: Partition, command: ReadCommand): void {
     const key = partitionKey(id)
     const version = this.#versions.get(key) ?? -1
     if (after.version <= version) this.report('I12 MetaCAS', `${key}: version ${version} becomes ${after.version}`)
     this.#versions.set(key, after.version)
-    // Records are immutable and shared by versions: what is the same object was looked at before.
+    // Segment records are immutable and shared between versions, so an identical object has already been checked.
     const dropped = droppedBefore(before, after)
     for (const [i, segment] of after.chain.entries()) {
       const earlier = before?.chain[i + dropped] ?? null
@@ -228,7 +242,8 @@ export class Witness {
     if (command.do === 'completeRecovery') this.reached.recoveries += 1
     if (after.chain.at(-2)?.id !== wasOpen.id) this.reached.replacedInPlace += 1
     this.#noteDropped(id, open, after)
-    // The record of a segment replaced in place is gone: it ended where it began.
+    // Uses the new segment's base as the seal offset. A segment that was replaced in place ended where it began, and
+    // its record is gone.
     if (open.base < (this.#shown.get(key) ?? 0)) {
       this.report(
         'I5 SealCoversCommit',
@@ -240,14 +255,14 @@ export class Witness {
     }
   }
 
-  /** Acknowledged with acks=1, perhaps, and cut off: by a recovery, or by a hand-over. */
+  /** Reports records that a recovery or handover truncated. They may have been acknowledged with acks=1. */
   #noteDropped(id: PartitionId, open: Segment, { leaderEpoch }: Partition): void {
     const written = this.#written.get(partitionKey(id)) ?? (0 as Offset)
     if (written <= open.base) return
     this.onDropped({ index: id.index, from: open.base, to: written, leaderEpoch })
   }
 
-  /** Two neighbours in a chain. */
+  /** Checks two adjacent segments of a chain. */
   #checkLink(key: PartitionKey, segment: Segment | undefined, next: Segment | undefined): void {
     if (segment === undefined || next === undefined) return
     if (segment.end === null) this.report('I2 OneOpen', `${key}: segment ${segment.id} is not sealed and not the last`)
@@ -260,7 +275,10 @@ export class Witness {
     if (next.leaderEpoch < segment.leaderEpoch) this.report('leader epoch', `${key}: it went back at ${next.id}`)
   }
 
-  /** Any two acknowledgement quorums share a copy, and none is smaller than the topic wants. */
+  /**
+   * Checks a new segment's acknowledgement quorum: any two quorums must share a replica, and none may be below
+   * `min.insync.replicas`.
+   */
   #checkOpened(key: PartitionKey, { id, replicas, ackQuorum }: Segment, { config }: Partition): void {
     const least = Math.max(config.minInsync, Math.floor(replicas.length / 2) + 1)
     if (ackQuorum >= least && ackQuorum <= replicas.length) return
@@ -280,7 +298,7 @@ export class Witness {
     if (command.do === 'completeRecovery') this.#checkDisks(key, after, after.complete ?? [])
   }
 
-  /** A copy that counts is on the disk that its node is registered with. */
+  /** Checks that each counted replica is on the disk with which its node is registered. */
   #checkDisks(key: PartitionKey, segment: Segment, counted: readonly NodeId[]): void {
     for (const nodeId of counted) {
       const replica = segment.replicas.find(other => other.nodeId === nodeId)
@@ -297,14 +315,17 @@ export class Witness {
         this.report('I14 RepairSafe', `${key}: node ${nodeId} counts as a copy of ${after.id}, which its disk lacks`)
       }
     }
-    // Released: what the archive has is read there in the end.
+    // An uploaded segment may lose its last local replica, because reads then go to tiered storage.
     if (after.state === 'deleting' || isArchived(after)) return
     const held = (segment: Segment) => (segment.complete ?? []).filter(id => this.#holds(id, segment)).length
     const least = Math.min(held(before), 1)
     if (held(after) < least) this.report('I14 RepairSafe', `${key}: ${command.do} took the last copy of ${after.id}`)
   }
 
-  /** Of what is given up as more than was wanted, as many complete copies stay as are wanted, or as there were. */
+  /**
+   * Checks the removal of surplus replicas. The complete replicas must not drop below the replication factor, or below
+   * their previous count if that was lower.
+   */
   #checkSurplus(key: PartitionKey, before: Segment | null, after: Segment, { config }: Partition): void {
     if (before?.id !== after.id || after.state === 'deleting') return
     const [had, has] = [completeCopies(before, this.reference), completeCopies(after, this.reference)]
@@ -327,7 +348,7 @@ export class Witness {
     }
   }
 
-  /** Whether the disk that the record names is still the node's. */
+  /** Whether the node still has the disk that the segment's record names. */
   #isSameDisk(nodeId: NodeId, segment: Segment): boolean {
     const replica = segment.replicas.find(other => other.nodeId === nodeId)
     const host = this.#hosts.find(other => other.nodeId === nodeId)
@@ -343,7 +364,7 @@ export class Witness {
     return image !== undefined && image.end >= (segment.end as Offset)
   }
 
-  // ── nodes, as they act
+  // ── actions of nodes
 
   onChainStart(node: SimNode, restored: readonly RestoredSegment[]): void {
     if (restored.length > 0 && this.reference.nodes.get(node.host.nodeId)?.role === 'broker') {
@@ -376,7 +397,7 @@ export class Witness {
     const facts = this.#facts(record.segment, image === undefined ? null : partitionKey(image.partition))
     if (event.type === 'message' && event.message.type === 'recoveryAppend') this.reached.tailCopies += 1
     this.#checkContent(node, facts, record.segment, record.batch)
-    // What was postponed until bytes were loaded had come from a peer, too.
+    // A write that was postponed until data was loaded also came from a peer.
     const isFromPeer = event.type === 'message' || event.type === 'loaded'
     if (!isFromPeer) this.#checkWriter(node, facts, record.segment)
   }
@@ -408,13 +429,13 @@ export class Witness {
     this.#checkCommitted(key, highWatermark, `node ${node.host.nodeId} shows`)
   }
 
-  /** A producer was told that its batch is committed. */
+  /** Checks an acknowledgement that told a producer its batch is committed. */
   onAcked(node: SimNode, key: PartitionKey, end: Offset): void {
     if (end > (this.#acked.get(key) ?? 0)) this.#acked.set(key, end)
     this.#checkCommitted(key, end, `node ${node.host.nodeId} acknowledges`)
   }
 
-  /** A producer was told with acks=1 that its batch is on the writer's disk, which vouches for it as long as it has a lease. */
+  /** Checks an acks=1 acknowledgement. The batch must be on the writer's disk, and the writer must hold a lease. */
   onAckedAlone(node: SimNode, key: PartitionKey, end: Offset): void {
     const { chain, host } = node
     const state = chain?.partitions.get(key)
@@ -433,7 +454,10 @@ export class Witness {
     }
   }
 
-  /** Whether the record, or enough disks, say of a segment that everything below `end` is committed. */
+  /**
+   * Whether all offsets of a segment below `end` are committed, according to its metadata record or to a quorum of
+   * disks.
+   */
   #isCommitted(key: PartitionKey, id: SegmentId | null, end: Offset): boolean {
     const segment = id === null ? null : this.#record(key, id)
     if (segment === null) return false
@@ -442,8 +466,9 @@ export class Witness {
   }
 
   /**
-   * A leader acts on the end of a lease: then it is over for its holder too, by clocks that run within the bound. Not judged
-   * when a clock was disturbed meanwhile, or the leader has been replaced and can commit nothing.
+   * Checks that a lease has expired at its holder when the Raft leader acts on its expiry. This holds only while clock
+   * drift is within the bound. The check is skipped if a clock was recently disturbed, or if the leader has been
+   * replaced and can commit nothing.
    */
   onLeaseOver(leader: SimNode, lease: { nodeId: NodeId; incarnation: number }, tuning: ClusterTuning): void {
     if (this.#leaders.get(Math.max(...this.#leaders.keys()) as Term) !== bootOf(leader)) return
@@ -461,7 +486,9 @@ export class Witness {
     this.report('lease overlaps', `${what}, and has ${leftMs.toFixed(1)} ms left for its holder`)
   }
 
-  /** Everything below `end` is sealed, or durable on an acknowledgement quorum of the unsealed segment. */
+  /**
+   * Checks that all offsets below `end` are sealed, or durable on an acknowledgement quorum of the unsealed segment.
+   */
   #checkCommitted(key: PartitionKey, end: Offset, what: string): void {
     const partition = this.#partition(key)
     const last = partition?.chain.at(-1)
@@ -476,7 +503,7 @@ export class Witness {
     const having = replicas.filter(replica => {
       const host = this.#hosts.find(other => other.nodeId === replica.nodeId)
       if (host === undefined) return false
-      // What a wiped disk had, it had.
+      // A disk that has been wiped since counts as having had the records.
       if (host.disk.durable.identity?.diskId !== replica.diskId) return true
       const image = host.disk.durable.segments.get(id)
       return image !== undefined && image.end >= end
@@ -499,7 +526,7 @@ export class Witness {
     }
   }
 
-  /** A sealed copy is what the record says, no more and no less. */
+  /** Checks that a sealed replica matches the segment's metadata record exactly, in end offset and checksum. */
   #checkSealed({ host }: SimNode, { segment, end }: Extract<ChainRecord, { kind: 'seal' }>): void {
     const image = host.disk.durable.segments.get(segment)
     if (image === undefined || image.sealedEnd !== end) return

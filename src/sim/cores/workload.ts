@@ -1,12 +1,12 @@
 /**
- * What the clients of one run share: the numbers they draw from, what is still waited for, and what has been seen of each
- * partition. All of it is the clients' own knowledge; nothing comes from inside the cluster.
+ * State that the clients of one run share: id counters, the number of pending requests, and what they have seen of each
+ * partition. All of it is the clients' own knowledge; none comes from inside the cluster.
  */
 import type { Prng } from '../../base/prng.ts'
 import type { ClientDoor, ReadAnswer } from './client-door.ts'
 import type { History } from './history.ts'
 
-/** What the clients did and met, for the report of a run. */
+/** Counters of client activity, for the run's report. */
 export type Tally =
   | 'batches'
   | 'attempts'
@@ -25,7 +25,7 @@ export type Tally =
 /** What clients have seen of a partition. */
 export interface Seen {
   highWatermark: number
-  /** Below it records may be gone: a trim was asked for, or the log was seen to start here. */
+  /** Records below this offset may be gone: a client requested a trim to it, or a read reported it as the log start. */
   logStart: number
   /** When a batch was last acknowledged with acks=all. */
   lastAcknowledgedAtMs: number
@@ -36,9 +36,9 @@ export class Workload {
   readonly history: History
   readonly prng: Prng
   readonly seen: readonly Seen[]
-  /** No new requests any more; open ones are waited for. */
+  /** If true, clients send no new requests and wait for the pending ones. */
   isStopping = false
-  /** Requests that are waited for. */
+  /** The number of pending requests. */
   waiting = 0
   acknowledgedRecords = 0
   readonly tallies: Record<Tally, number> = {
@@ -71,7 +71,7 @@ export class Workload {
     return this.seen[partition] as Seen
   }
 
-  /** Serials in a row, that nobody else gets. */
+  /** Allocates `count` consecutive, unique record serial numbers. */
   takeSerials(count: number): number[] {
     const serials = new Array<number>(count)
     for (let i = 0; i < count; i++) serials[i] = this.#serials++
@@ -87,7 +87,10 @@ export class Workload {
     this.tallies[tally] += 1
   }
 
-  /** Asks and notes both; the caller counts it as waited for until it answers or is given up. */
+  /**
+   * Sends a read, and records the request and the response in the history. The caller counts the read in `waiting`
+   * until it completes or is abandoned.
+   */
   read(
     node: number,
     partition: number,
@@ -117,15 +120,16 @@ export class Workload {
 }
 
 /**
- * One alarm for all that a client waits for: it rings at the earliest of the times it was set to. Timers of the door cannot be
- * taken back, so one that became needless stands in for later ones instead of each of them having its own.
+ * A single alarm for all of a client's deadlines. It rings at the earliest time that it was set to. Timers of
+ * `ClientDoor` cannot be cancelled, so an obsolete timer is reused for later deadlines instead of starting one timer
+ * for each.
  */
 export class Alarm {
   readonly #door: ClientDoor
   readonly #ring: () => void
   readonly #onTimer = () => this.#timer()
   #dueMs = Number.POSITIVE_INFINITY
-  /** When timers come, the earliest last. */
+  /** The due times of the pending timers, earliest last. */
   readonly #timers: number[] = []
 
   constructor(door: ClientDoor, ring: () => void) {
@@ -133,7 +137,7 @@ export class Alarm {
     this.#ring = ring
   }
 
-  /** Does nothing when it rings earlier anyway: whoever hears it sets it anew. */
+  /** Does nothing if the alarm is already set to ring earlier. The client sets it again when it rings. */
   set(dueMs: number): void {
     if (dueMs >= this.#dueMs) return
     this.#dueMs = dueMs
@@ -157,5 +161,5 @@ export class Alarm {
   }
 }
 
-/** Sums of fractions of milliseconds are off by less than this. */
+/** Upper bound of the floating-point error in sums of fractional milliseconds. */
 export const roundingMs = 0.001

@@ -1,6 +1,6 @@
 /**
- * Time for unit tests: stands still until told to go on. (In a simulated run time comes from the scheduler instead, which
- * jumps from event to event.)
+ * A clock for unit tests that advances only when the test says so. (A simulated run takes its time from the scheduler
+ * instead, which jumps from event to event.)
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -38,12 +38,12 @@ export class ManualClock implements Clock {
     return this.#timers.length
   }
 
-  /** Moves the wall clock alone, either way, as an administrator or a time server does. */
+  /** Moves only the wall clock, forwards or backwards, as an administrator or a time server does. */
   jumpWall(byMs: number): void {
     this.#wallMs += byMs
   }
 
-  /** Goes on by `byMs` and runs the timers that come due, in order, without letting anything else run in between. */
+  /** Advances by `byMs` and synchronously runs the timers that come due, in order. No other code runs in between. */
   advance(byMs: number): void {
     invariant(byMs >= 0, 'time goes forward')
     const untilMs = this.#monotonicMs + byMs
@@ -51,7 +51,7 @@ export class ManualClock implements Clock {
     this.#moveTo(untilMs)
   }
 
-  /** As `advance`, with a turn of the event loop after every timer, so that what a timer starts can finish. */
+  /** Like `advance`, but yields to the event loop after every timer, so that work started by the timer can finish. */
   async run(byMs: number): Promise<void> {
     const untilMs = this.#monotonicMs + byMs
     await turn()

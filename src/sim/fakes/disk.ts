@@ -1,13 +1,13 @@
 /**
- * A disk in memory behind `io/disk.ts`, as one process sees it. Alone it is a plain disk for unit tests
- * (`new MemoryDisk()`); with a scheduler and a fault plan it is the disk of a simulated run.
+ * An in-memory implementation of `io/disk.ts`, as one process sees the disk. `new MemoryDisk()` is a plain disk for
+ * unit tests. With a scheduler and a fault plan, it is the disk of a simulated run.
  *
- * An operation is issued, takes its time, takes effect, and resolves. When the process or the machine ends, everything the
- * dead one had under way never resolves; what it had not finished may have been done in part. `kill` and `losePower` return
- * the disk that the next process sees.
+ * An operation is issued, waits for its latency, takes effect, and resolves. When the process is killed or the machine
+ * loses power, operations in flight never resolve and may have taken partial effect. `kill` and `losePower` return the
+ * disk that the next process sees.
  *
- * The disk also watches its user: a descriptor used after its close, bytes that change while they are being written, a sync
- * retried after a failed one are `violations`; what is legal but worth knowing is in `remarks`.
+ * The disk also checks its caller. It records `violations`, such as a descriptor used after its close, a buffer
+ * modified during its write, or a sync retried after a failed one. Legal but noteworthy behavior goes into `remarks`.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { Prng } from '../../base/prng.ts'
@@ -34,7 +34,7 @@ export const operationKinds = [
 export type OperationKind = (typeof operationKinds)[number]
 
 export interface Operation {
-  /** Counts from 1 over the life of one process. */
+  /** Counts from 1 in each process. */
   readonly number: number
   readonly kind: OperationKind
   readonly path: string
@@ -42,48 +42,54 @@ export interface Operation {
   readonly bytes: number
 }
 
-/** What happens to an operation instead of, or on top of, its normal course. */
+/** An injected fault, which replaces or adds to an operation's normal behavior. */
 export interface Fault {
   /**
-   * Rejects with this error; a write may have been done in part, a failed sync leaves pages clean that never reached the disk, and
-   * one that found no room may have thrown them away.
+   * The operation rejects with this error. A failed write may have been applied in part. A failed sync marks pages
+   * clean that never reached the disk, and a sync that ran out of space may also discard them.
    */
   readonly error?: 'EIO' | 'ENOSPC' | 'EDQUOT' | 'EMFILE' | 'EROFS' | 'EACCES'
-  /** Takes so much longer. */
+  /** Extra latency. */
   readonly stallMs?: number
-  /** Resolves as if it were done, and is not: a disk that lies. For planted bugs. */
+  /** The operation reports success without taking effect, as on a lying disk. Used for planted bugs. */
   readonly lie?: boolean
 }
 
 export interface MemoryDiskOptions {
-  /** What is on the disk; empty when left out. */
+  /** The disk's contents. Empty by default. */
   readonly files?: FileSystem
-  /** Chance for what is done in part; seeded with 1 when left out. */
+  /** The source of randomness for partial effects. Seeded with 1 by default. */
   readonly prng?: Prng
-  /** Decides when an operation takes effect; on the next turn of the event loop, in order, when left out. */
+  /**
+   * Decides when an operation takes effect. By default, operations take effect in order in the next event loop
+   * iteration.
+   */
   readonly schedule?: (operation: Operation, stallMs: number, task: () => void) => void
   readonly fault?: (operation: Operation) => Fault | null
-  /** A fault takes effect now. */
+  /** Called when a fault takes effect. */
   readonly onFault?: (operation: Operation, fault: Fault) => void
-  /** A sync found no room: what it covered may be gone. */
+  /** Called when a sync runs out of space. The data that it covered may be lost. */
   readonly onDrop?: (path: string) => void
-  /** Open descriptors beyond this fail with `EMFILE`. */
+  /** Limit on open descriptors. Further opens fail with `EMFILE`. */
   readonly descriptorsMax?: number
-  /** Writes that a concurrent reader may see half done, 0 to 1. */
+  /** The probability that a write is applied in two steps, so that a concurrent reader may see it half done. */
   readonly splitWrites?: number
 }
 
-/** What an operation does, once it has been issued. */
+/** The possible effects of an issued operation. */
 interface Effect<T> {
-  /** Takes effect; may throw a system error. */
+  /** Applies the whole operation. May throw a system error. */
   readonly apply: () => T
-  /** Takes effect in part: it was under way when its process ended, or it fails. Left out: nothing is done. */
+  /**
+   * Applies part of the operation, when it fails or its process ends while it is in flight. If omitted, nothing is
+   * applied.
+   */
   readonly applySome?: () => void
-  /** It fails by an injected fault, with this in place of `applySome`. */
+  /** Replaces `applySome` when the operation fails by an injected fault. */
   readonly fail?: (error: NonNullable<Fault['error']>) => void
-  /** What a lying disk does of it; nothing when left out. */
+  /** The part of the operation that a lying disk applies. If omitted, nothing is applied. */
   readonly pretend?: () => void
-  /** Is done in two steps, with time in between. */
+  /** If set, the operation takes two steps: this runs first, and `apply` runs later. */
   readonly split?: () => void
 }
 
@@ -91,9 +97,9 @@ type Run = <T>(kind: OperationKind, path: string, position: number, bytes: numbe
 
 export class MemoryDisk implements Disk {
   readonly files: FileSystem
-  /** What no correct program does. */
+  /** Misuses of the disk that no correct program commits. */
   readonly violations: string[] = []
-  /** What is legal but worth knowing, and how often. */
+  /** Legal but noteworthy uses of the disk, with their counts. */
   readonly remarks = new Map<string, number>()
   readonly #options: MemoryDiskOptions
   readonly #prng: Prng
@@ -129,14 +135,17 @@ export class MemoryDisk implements Disk {
     return [...this.#watch.open.values()]
   }
 
-  /** SIGKILL: what was written stays as it is, what was being written may be there in part. The disk as the next process sees it. */
+  /**
+   * Simulates SIGKILL: completed writes stay, and writes in flight may be applied in part. Returns the disk as the next
+   * process sees it.
+   */
   kill(options: MemoryDiskOptions = this.#options): MemoryDisk {
     this.#end()
     this.files.closeAll()
     return new MemoryDisk({ ...options, files: this.files, prng: this.#prng })
   }
 
-  /** The machine goes off: only what was synced is sure. */
+  /** Simulates a power loss: only synced data is sure to survive. */
   losePower(options: MemoryDiskOptions = this.#options): { readonly disk: MemoryDisk; readonly loss: PowerLossReport } {
     this.#end()
     const loss = this.files.losePower(this.#prng)
@@ -204,7 +213,7 @@ export class MemoryDisk implements Disk {
     }))
   }
 
-  /** An effect that a process's end leaves either done or not. */
+  /** An atomic effect: if the process ends while it is in flight, it is applied either fully or not at all. */
   #perhaps<T>(apply: () => T): Effect<T> {
     return { apply, applySome: () => this.#prng.chance(0.5) && ignoreErrors(apply) }
   }
@@ -227,7 +236,7 @@ export class MemoryDisk implements Disk {
     bytes: number,
     begin: () => Effect<T>,
   ) => {
-    // A dead process does nothing more, and nobody waits for it.
+    // An operation of a dead process has no effect and never resolves.
     if (!this.#alive) return new Promise<T>(() => {})
     this.#operations += 1
     const operation = { number: this.#operations, kind, path, position, bytes }
@@ -278,7 +287,7 @@ export class MemoryDisk implements Disk {
   }
 }
 
-/** What one process's files share. */
+/** State shared by the open files of one process. */
 interface Door {
   readonly run: Run
   readonly files: FileSystem
@@ -290,9 +299,9 @@ interface Door {
 
 interface Watch {
   readonly open: Map<DiskFile, string>
-  /** Writes and truncations under way, to find those that meet. */
+  /** The ranges of writes and truncations in flight, for detecting overlaps. */
   readonly writes: Map<FileNode, Span[]>
-  /** Files whose sync has failed for good. */
+  /** Files on which a sync has failed permanently. */
   readonly distrusted: Set<FileNode>
   violate(sentence: string): void
   remark(sentence: string): void
@@ -309,7 +318,10 @@ class OpenFile implements DiskFile {
   readonly #path: string
   readonly #writable: boolean
   #closed = false
-  /** A sync of this descriptor found no room. It has said so once; the next one says that all is well, and that means nothing. */
+  /**
+   * Whether a sync of this descriptor ran out of space. The error is reported only once, so the success of a later sync
+   * means nothing.
+   */
   #isSpent = false
   #underWay = 0
 
@@ -347,7 +359,7 @@ class OpenFile implements DiskFile {
     })
   }
 
-  /** Until it returns the bytes may be in any state: torn, in the cache alone, or on the disk. */
+  /** Until the call resolves, the bytes may be in any state: torn, only in the page cache, or on the disk. */
   writeSynced(chunks: readonly Buffer[], position: number): Promise<void> {
     const { files, prng } = this.#door
     this.#watchSync()
@@ -378,7 +390,10 @@ class OpenFile implements DiskFile {
     })
   }
 
-  /** Writes up to some byte, as far as there is room; gives back how many there is room for. */
+  /**
+   * Returns a function that writes the first `end` bytes, as far as free space allows. That function returns how many
+   * bytes of the whole write fit.
+   */
   #writing(chunks: readonly Buffer[], length: number, position: number): (end: number) => number {
     const { files, watch } = this.#door
     const crc = chunks.reduce((sum, chunk) => crc32c(chunk, sum), 0)
@@ -454,15 +469,16 @@ class OpenFile implements DiskFile {
       files.release(this.#node)
       watch.open.delete(this)
     }
-    // A close that fails has closed nevertheless.
+    // A failed close still closes the descriptor.
     const closing = this.#run('close', 0, 0, () => ({ apply, fail: apply }))
     this.#closed = true
     return closing
   }
 
   /**
-   * No sockets here: who has it reads it, as late as a slow client would, and as it is by then. The process may have ended meanwhile, but not the
-   * machine.
+   * There are no sockets here, so `send` transfers nothing. The borrower reads the file instead, as late as a slow
+   * client would, and sees its contents at that time. Such reads still work after the process has ended, but not after
+   * a power loss.
    */
   async lend(): Promise<LentFile> {
     const { files } = this.#door
@@ -480,7 +496,10 @@ class OpenFile implements DiskFile {
     }
   }
 
-  /** An operation that changes bytes: it must be allowed to, and must not meet another. */
+  /**
+   * Runs an operation that modifies the file. The file must be writable, and the range must not overlap another
+   * modification in flight.
+   */
   #change<T>(
     kind: 'write' | 'writeSynced' | 'truncate',
     position: number,
@@ -525,7 +544,7 @@ function lengthOf(chunks: readonly Buffer[]): number {
   return chunks.reduce((sum, chunk) => sum + chunk.length, 0)
 }
 
-/** Of so many bytes: none, all, or some. */
+/** Draws how many of `length` bytes get written: none, some or all. */
 function someOf(prng: Prng, length: number): number {
   return prng.pick([0, prng.between(0, length + 1), length])
 }
@@ -534,6 +553,6 @@ function ignoreErrors(task: () => unknown): void {
   try {
     task()
   } catch {
-    // What a dying process could not do does not matter to anybody.
+    // Errors in the last operations of a dying process are irrelevant.
   }
 }

@@ -1,10 +1,10 @@
 /**
- * What a machine's disk holds, as two things at once: what programs see (the page cache) and what a power loss would leave.
- * Everything here happens at once and in order; latency, faults and descriptors are the business of `disk.ts`.
+ * An in-memory file system that models both what programs see (the page cache) and what would survive a power loss. All
+ * calls are synchronous; `disk.ts` adds latency, faults and descriptors.
  *
- * A file remembers each change since its last sync together with the bytes it replaced. A sync forgets changes; a power loss
- * undoes some of them, sector by sector: every sector comes back as one of the states it was in since the last sync. A
- * folder remembers its changes of names in the same way; each survives or not, in any combination.
+ * A file keeps each change since its last sync, together with the bytes that the change replaced. A sync discards these
+ * undo records. A power loss undoes some changes, sector by sector: each sector reverts to one of the states it had
+ * since the last sync. A folder tracks changes to its entries in the same way, and any subset of them may survive.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -15,11 +15,11 @@ export const sectorBytes = 512
 interface Change {
   readonly position: number
   readonly length: number
-  /** What `[position, position + length)` held, as far as the file reached. */
+  /** The previous contents of `[position, position + length)`, up to the previous end of the file. */
   readonly before: Buffer
   readonly sizeBefore: number
   readonly sizeAfter: number
-  /** A sync over this change failed: the system holds its pages for clean and will not write them again. */
+  /** Whether a sync of this change failed. The kernel then considers its pages clean and will not write them again. */
   abandoned: boolean
 }
 
@@ -30,7 +30,7 @@ export interface FileNode {
   bytes: Buffer
   size: number
   unsynced: Change[]
-  /** What the newest syncs brought to the disk, oldest first. */
+  /** The ranges that the most recent syncs made durable, oldest first. */
   synced: Span[]
   links: number
   descriptors: number
@@ -41,13 +41,13 @@ export interface Span {
   readonly to: number
 }
 
-/** How many spans a file remembers. */
+/** Limit on the length of `FileNode.synced`. */
 const spansMax = 100
 
 interface NameChange {
   readonly name: string
   readonly node: Node | null
-  /** A rename takes one name away and gives another in one step. */
+  /** The second half of a rename, which removes one name and adds another atomically. */
   readonly also: { readonly name: string; readonly node: Node | null } | null
 }
 
@@ -64,11 +64,14 @@ type Node = FileNode | FolderNode
 export interface FileSystemOptions {
   /** Growth beyond this fails with `ENOSPC`. */
   readonly capacityBytes?: number
-  /** Writes find room always; the sync of what has grown says that there is none. As on btrfs and NFS. */
+  /**
+   * If true, writes never run out of space. Instead, the sync of a file that has grown fails with `ENOSPC`, as on btrfs
+   * and NFS.
+   */
   readonly fullAtSync?: boolean
 }
 
-/** What a power loss did, for reports: whether the fault that a scenario wanted was reached. */
+/** The effects of a power loss. Reports use them to show whether a scenario reached the fault that it aimed for. */
 export interface PowerLossReport {
   readonly filesTorn: number
   readonly sectorsKept: number
@@ -80,7 +83,7 @@ export interface PowerLossReport {
 export class FileSystem {
   capacityBytes: number
   fullAtSync: boolean
-  /** How often it went away under those who use it. */
+  /** The number of power losses so far. */
   powerLosses = 0
   #usedBytes = 0
   #ids = 0
@@ -182,7 +185,7 @@ export class FileSystem {
     this.#change(folder, { name, node: null, also: null })
   }
 
-  /** How much of the folder's history a sync that begins now covers. */
+  /** Marks the folder changes that a sync starting now covers. */
   folderMark(path: string): FolderMark {
     const node = this.#find(path)
     if (node === undefined) throw systemError('ENOENT', path)
@@ -190,7 +193,7 @@ export class FileSystem {
     return { folder: node, last: node.unsynced.at(-1) }
   }
 
-  /** The names as of `mark` are on stable storage. */
+  /** Makes the folder's entries durable as of `mark`. */
   syncFolder(mark: FolderMark): void {
     const { folder } = mark
     if (mark.last === undefined) return
@@ -255,7 +258,7 @@ export class FileSystem {
     return file.bytes.copy(target, 0, position, Math.min(position + target.length, file.size))
   }
 
-  /** How many of `length` bytes at `position` there is room for. */
+  /** How many of `length` bytes at `position` fit into the free space. */
   room(file: FileNode, position: number, length: number): number {
     const growth = Math.max(position + length - file.size, 0)
     if (growth <= this.freeBytes || this.fullAtSync) return length
@@ -282,12 +285,12 @@ export class FileSystem {
     file.unsynced.push({ position: size, length, before, sizeBefore, sizeAfter: size, abandoned: false })
   }
 
-  /** How much of the file's history a sync that begins now covers. */
+  /** Marks the file changes that a sync starting now covers. */
   fileMark(file: FileNode): FileMark {
     return { file, last: file.unsynced.at(-1) }
   }
 
-  /** What was there at `mark` is on stable storage; what came during the sync is not known to be. */
+  /** Makes the changes up to `mark` durable. Changes made during the sync stay unsynced. */
   syncFile(mark: FileMark): void {
     const { file, last } = mark
     if (last === undefined) return
@@ -298,7 +301,10 @@ export class FileSystem {
     if (synced.some(change => change.abandoned)) file.unsynced.unshift(...stillAbandoned(synced))
   }
 
-  /** The newest write alone is on stable storage: whole sectors of it. What was written before it is not known to be. */
+  /**
+   * Makes only the newest write durable, in whole sectors. Earlier writes stay unsynced, unless the newest write grew
+   * the file.
+   */
   syncNewest(file: FileNode): void {
     const newest = file.unsynced.at(-1)
     if (newest === undefined) return
@@ -311,13 +317,13 @@ export class FileSystem {
     if (file.synced.length > spansMax) file.synced.shift()
   }
 
-  /** A sync failed: its pages count as clean from now on, and nothing will bring them to the disk. */
+  /** Models a failed sync: the covered pages count as clean from now on, and are never written to the disk. */
   abandon(mark: FileMark): void {
     const covered = mark.last === undefined ? 0 : mark.file.unsynced.indexOf(mark.last) + 1
     for (const change of mark.file.unsynced.slice(0, covered)) change.abandoned = true
   }
 
-  /** Whether a sync finds no room for what the file has grown by. */
+  /** Whether a sync fails for lack of space, because the file has grown. */
   isFullFor({ file, last }: FileMark): boolean {
     if (!this.fullAtSync || this.#usedBytes <= this.capacityBytes || last === undefined) return false
     const covered = file.unsynced.slice(0, file.unsynced.indexOf(last) + 1)
@@ -325,14 +331,15 @@ export class FileSystem {
   }
 
   /**
-   * The same for a sync that found no room. Some of its pages may be thrown away, too: then reads show what was there before, and
-   * the file keeps its length.
+   * Like `abandon`, for a sync that ran out of space. Some pages may also be discarded: reads then return their
+   * previous contents, and the file keeps its length.
    */
   dropPages(mark: FileMark, prng: Prng): void {
     const { file, last } = mark
     const covered = last === undefined ? [] : file.unsynced.slice(0, file.unsynced.indexOf(last) + 1)
     this.abandon(mark)
-    // What came during the sync is in pages of its own.
+    // Discards nothing after a truncation, or if the file changed during the sync: those changes are in pages of their
+    // own.
     if (covered.length < file.unsynced.length || covered.some(change => change.sizeAfter < change.sizeBefore)) return
     const share = prng.pick([0, 0.5, 1])
     const sectors = new Set(covered.flatMap(sectorsOf))
@@ -354,7 +361,7 @@ export class FileSystem {
     file.size = size
   }
 
-  // --- surgery, for tests and faults ---
+  // --- direct access, for tests and faults ---
 
   /** A copy of a file's bytes as programs see them. */
   peek(path: string): Buffer {
@@ -362,7 +369,7 @@ export class FileSystem {
     return Buffer.from(file.bytes.subarray(0, file.size))
   }
 
-  /** Makes a file of these bytes, on stable storage under a durable name, whatever was there. */
+  /** Creates or replaces a file with these bytes. Both its contents and its name are durable at once. */
   poke(path: string, bytes: Buffer): void {
     const [folder, name] = this.#place(path)
     const file = this.create(path)
@@ -386,7 +393,7 @@ export class FileSystem {
     return copy
   }
 
-  /** Bit rot: changes bits of one byte behind everybody's back. */
+  /** Simulates silent corruption: flips the bits in `mask` of one byte. */
   flip(path: string, position: number, mask: number): void {
     const file = this.file(path)
     invariant(position < file.size, 'rot hits bytes that are there')
@@ -401,9 +408,9 @@ export class FileSystem {
     return [...node.names.keys()].sort().flatMap(name => this.walk(path === '' ? name : `${path}/${name}`))
   }
 
-  // --- the ends of processes and machines ---
+  // --- process exits and power losses ---
 
-  /** The process is gone: its descriptors are closed, the page cache stays. */
+  /** Models a process exit: all descriptors are closed, and the page cache survives. */
   closeAll(): void {
     const seen = new Set<FileNode>()
     this.#eachFile(this.#root, file => seen.add(file))
@@ -411,7 +418,7 @@ export class FileSystem {
     this.#recount()
   }
 
-  /** The power fails: only stable storage is left, and chance decides about everything that was on its way. */
+  /** Models a power loss: durable data survives, and each unsynced change survives or not at random. */
   losePower(prng: Prng): PowerLossReport {
     this.powerLosses++
     const report = { filesTorn: 0, sectorsKept: 0, sectorsLost: 0, namesKept: 0, namesLost: 0 }
@@ -445,7 +452,7 @@ export class FileSystem {
     }
   }
 
-  /** Counts links and used bytes anew, after names came and went at once. */
+  /** Recounts links and used bytes after a bulk change. */
   #recount(): void {
     const links = new Map<FileNode, number>()
     this.#eachFile(this.#root, file => void links.set(file, (links.get(file) ?? 0) + 1))
@@ -467,7 +474,7 @@ export interface FileMark {
   readonly last: Change | undefined
 }
 
-/** Linux's numbers of what this disk says. */
+/** Linux's errno values for the errors that this disk returns. */
 const errnos: Readonly<Record<string, number>> = {
   ENOENT: -2,
   EIO: -5,
@@ -482,7 +489,10 @@ const errnos: Readonly<Record<string, number>> = {
   EDQUOT: -122,
 }
 
-/** An error as Node gives it, with `code` and `errno`. For a quota that is used up it has no name. */
+/**
+ * Builds an error as Node does, with `code` and `errno`. Node has no name for `EDQUOT`, and reports it as an unknown
+ * system error.
+ */
 export function systemError(name: string, path: string): Error {
   const errno = errnos[name]
   const code = name === 'EDQUOT' ? `Unknown system error ${errno}` : name
@@ -506,8 +516,8 @@ function setName(names: Map<string, Node>, name: string, node: Node | null): voi
 }
 
 /**
- * What stays abandoned when a later sync succeeds: a sector written again since the failure was dirty again, and went to
- * the disk whole; the others did not.
+ * Returns the changes that stay abandoned after a later sync succeeds. A sector that was rewritten since the failure
+ * became dirty again and reached the disk whole; the other sectors did not.
  */
 function stillAbandoned(synced: readonly Change[]): Change[] {
   let left: Change[] = []
@@ -521,7 +531,7 @@ function stillAbandoned(synced: readonly Change[]): Change[] {
   return left
 }
 
-/** What is left of changes where the sectors of a later one went to the disk whole. */
+/** Removes from `changes` the sectors that `later` touches, because those sectors reached the disk whole. */
 function without(changes: readonly Change[], later: Change): Change[] {
   const from = Math.floor(later.position / sectorBytes) * sectorBytes
   const to = Math.ceil((later.position + later.length) / sectorBytes) * sectorBytes
@@ -543,7 +553,10 @@ function sectorsOf({ position, length }: Change): number[] {
   return Array.from({ length: Math.ceil((position + length) / sectorBytes) - first }, (_, i) => first + i)
 }
 
-/** Reads show the sector as it was before these changes. Nothing writes that anywhere: it is one more state for a power loss. */
+/**
+ * Reverts a sector in the page cache to its state before `changes`. The reverted state is never written to the disk,
+ * but is one more state that a power loss may leave.
+ */
 function dropSector(file: FileNode, changes: readonly Change[], sector: number): void {
   const from = sector * sectorBytes
   const to = Math.min(from + sectorBytes, file.size)
@@ -561,9 +574,9 @@ function dropSector(file: FileNode, changes: readonly Change[], sector: number):
 type Survival = 'all' | 'none' | 'some' | 'start' | 'end'
 
 /**
- * Undoes unsynced changes: each sector goes back to how it was after some number of them. Sizes follow the order of the
- * file's changes (file systems keep metadata in order); a sector cut off by a truncation that survived cannot show what it
- * held before.
+ * Undoes unsynced changes for a power loss: each sector reverts to its state after some prefix of them. The file size
+ * follows the order of the changes, because file systems keep metadata in order. A sector removed by a surviving
+ * truncation cannot show its earlier contents.
  */
 function tearFile(
   file: FileNode,
@@ -622,7 +635,7 @@ function clampLevel(changes: readonly Change[], sector: number, level: number, s
   return clamped
 }
 
-/** Puts back what `[from, to)` held before a change. */
+/** Restores `[from, to)` to its contents before `change`. */
 function undo(file: FileNode, change: Change, from: number, to: number): void {
   if (to > file.bytes.length) file.bytes = Buffer.concat([file.bytes, Buffer.alloc(to - file.bytes.length)])
   const there = change.before.subarray(from - change.position, to - change.position)

@@ -1,8 +1,9 @@
 /**
- * An object store that a run controls: strict by default, and with everything that goes wrong with real ones from a seed.
+ * A simulated object store. By default it is fault-free and strict about misuse. It can inject the failures of real
+ * stores, drawn from a seed.
  *
- * A bucket outlives the processes that use it. What a process asked for goes on after its death, as requests on a wire do: a put may
- * be done by then, or minutes later, or twice.
+ * A bucket outlives the processes that use it. A dead process's requests stay in flight, as on a real network: a put
+ * may already be applied, may be applied minutes later, or may be applied twice.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -17,23 +18,29 @@ import type {
   StoreErrorCode,
 } from '../../io/object-store.ts'
 
-/** How often things go wrong, from 0 to 1. */
+/** The probability of each fault, from 0 to 1. */
 export interface StoreWeather {
-  /** Refused, and nothing is done. */
+  /** The request is rejected and has no effect. */
   readonly busy: number
-  /** Done, and the answer is lost. */
+  /** The request takes effect, but its response is lost. */
   readonly answerLost: number
-  /** A put without an answer that is done up to `lateMsMax` later, and perhaps once more after that. */
+  /** A put gets no response and takes effect up to `lateMsMax` later, possibly twice. */
   readonly late: number
-  /** A get with a flipped byte; with the beginning only; with bytes from elsewhere in the object. */
+  /**
+   * Damaged gets: `flipped` corrupts one byte, `cut` returns only a prefix, and `misplaced` returns another range of
+   * the object.
+   */
   readonly flipped: number
   readonly cut: number
   readonly misplaced: number
-  /** A list of a folder other than the metadata's as it was before the last changes. */
+  /** A list returns the state before the last change. Lists of the metadata folder are never stale. */
   readonly oldList: number
-  /** A truncated page with few keys or none, as S3 may send at any time. Only its token leads on. */
+  /**
+   * A list returns a truncated page with few or no keys, as S3 may at any time. The client must continue with the
+   * page's token.
+   */
   readonly shortPage: number
-  /** Each key of a removal may be left behind. */
+  /** A key of a delete request is not deleted. Drawn for each key. */
   readonly notRemoved: number
 }
 
@@ -49,7 +56,7 @@ export const fairWeather: StoreWeather = {
   notRemoved: 0,
 }
 
-/** For as long as somebody sets it, every request ends so. */
+/** An outage. While one is set, every request fails with this error, or times out if it is `silent`. */
 export type StoreTrouble = 'STORE_BUSY' | 'STORE_DENIED' | 'STORE_UNFIT' | 'silent'
 
 export interface StoredObject {
@@ -60,7 +67,7 @@ export interface StoredObject {
 export interface BucketHooks {
   /** A request reached the store: `put`, `get`, `list` or `remove`. */
   readonly onRequest?: (kind: string, key: string, bytes: number) => void
-  /** What no correct client does: a name that was taken is given to other bytes, or by another process. */
+  /** Called on a misuse that no correct client commits: a key is reused for different bytes, or by another process. */
   readonly onMisuse?: (what: string) => void
 }
 
@@ -70,7 +77,7 @@ export interface StoreRequest {
   readonly bytes: number
 }
 
-/** A request hangs before it reaches the store, or its response does. */
+/** Delays a request until `until` resolves, or delays its response if `isAfter`. */
 export interface Hold {
   readonly until: Promise<void>
   readonly isAfter: boolean
@@ -84,29 +91,32 @@ const lateMsMax = 300_000
 export class SimulatedBucket {
   weather = fairWeather
   trouble: StoreTrouble | null = null
-  /** The same for single nodes, by their ids. */
+  /** Outages that affect single nodes, by node id. */
   readonly troubleOf = new Map<number, StoreTrouble>()
-  /** Of the store's clock against the node's. */
+  /** How far the store's clock is ahead of the node's. */
   clockAheadMs = 0
-  /** Virtual milliseconds that a request takes at least, and at most beside slow ones. */
+  /** The minimum and maximum latency in virtual milliseconds. Occasional slow requests exceed the maximum. */
   latencyMs: readonly [number, number] = [1, 30]
-  /** It ignores "only if new", as some servers do. */
+  /** If true, the store ignores the `onlyNew` condition of a put, as some servers do. */
   overwrites = false
   /** Sees every request as it is made, and may hold it. */
   intercept: ((request: StoreRequest) => Hold | null) | null = null
   readonly objects = new Map<string, StoredObject>()
-  /** Taken away by somebody who has nothing to do with the nodes. */
+  /** Objects that were deleted externally, not by a node. */
   readonly lost = new Map<string, StoredObject>()
   readonly #clock: Clock
   readonly #prng: Prng
   readonly #hooks: BucketHooks
-  /** For each key that ever was its checksum: a name has one content, even when it is gone. */
+  /** The checksum of every key ever written. A key must keep the same content, even after its deletion. */
   readonly #contents = new Map<string, number>()
-  /** Who gave each key its name. Two processes never give the same, even where the bytes happen to be equal. */
+  /** The process that wrote each key. Two processes must never write the same key, even with equal bytes. */
   readonly #givers = new Map<string, object>()
-  /** After a damaged answer so many of the same part of an object are sound, since what is read again may be right. */
+  /**
+   * How many more reads of each part of an object return intact bytes. It is set after a damaged response, so that a
+   * retry can succeed.
+   */
   readonly #soundLeft = new Map<string, number>()
-  /** The keys before the last change. */
+  /** The objects before the last change, for stale lists. */
   #before: ReadonlyMap<string, StoredObject> = new Map()
 
   constructor(clock: Clock, prng: Prng, hooks: BucketHooks = {}) {
@@ -115,7 +125,7 @@ export class SimulatedBucket {
     this.#hooks = hooks
   }
 
-  /** From here on it does what it is asked. What was under way may still come late. */
+  /** Ends all faults. Requests already in flight may still take effect late. */
   heal(): void {
     this.weather = fairWeather
     this.trouble = null
@@ -129,13 +139,13 @@ export class SimulatedBucket {
     this.objects.delete(key)
   }
 
-  /** As who keeps older versions of his objects can do. */
+  /** Restores the lost objects, as an operator can with bucket versioning. */
   giveBack(): void {
     for (const [key, object] of this.lost) this.objects.set(key, object)
     this.lost.clear()
   }
 
-  /** The bucket as one process sees it, whose requests are never answered after its death. */
+  /** Returns one process's client for the bucket. It receives no responses once `isAlive` is false. */
   connect(isAlive: () => boolean = () => true, nodeId = -1): ObjectStore {
     const ask = <T>(request: Request<T>): Promise<T> => {
       const hold = this.intercept?.(request) ?? null
@@ -205,7 +215,7 @@ export class SimulatedBucket {
     const sum = crc32cOfRope(ropeOf(bytes), 0, bytes.length)
     if (sum !== crc32c) throw new TidelogError('STORE_BUSY', `${key}: the bytes do not match their checksum`)
     if (onlyNew && !this.overwrites && this.objects.has(key)) return 'exists'
-    // Several processes may try for such a name, also after the object was deleted.
+    // Several processes may compete for the key of a conditional put, even after the object was deleted.
     if (onlyNew) {
       this.#contents.delete(key)
       this.#givers.delete(key)
@@ -237,7 +247,7 @@ export class SimulatedBucket {
     return given
   }
 
-  /** The store's own bytes stay as they are. */
+  /** Returns a possibly damaged copy of the range. The stored bytes stay intact. */
   #damaged(bytes: Buffer, from: number, length: number): Buffer {
     const { weather } = this
     const prng = this.#prng
@@ -283,7 +293,7 @@ export class SimulatedBucket {
 
 interface Request<T> extends StoreRequest {
   readonly run: () => T
-  /** Of requests that may be done long after their answer was given up. */
+  /** Set for requests that may take effect long after the client has timed out. */
   readonly late?: () => unknown
 }
 

@@ -1,7 +1,8 @@
 /**
- * Virtual time and the order of things. Everything that takes time in a simulated run is an event with a due time; the
- * scheduler lets one happen, waits until all code that it woke has come to rest, and goes to the next. Latencies and ties are
- * drawn from the seed, so a seed is a run. A hash over all events shows that two runs were the same.
+ * Virtual time and event ordering. Everything that takes time in a simulated run is an event with a due time. The
+ * scheduler runs one event, waits until all code that it woke is idle, and then runs the next. Latencies and tie-breaks
+ * are drawn from the seed, so the seed determines the run. A hash over all events shows whether two runs were
+ * identical.
  */
 import { invariant } from '../../base/invariant.ts'
 import { Prng } from '../../base/prng.ts'
@@ -44,18 +45,18 @@ export class Scheduler {
     return this.#events
   }
 
-  /** Sixteen hex digits over every event so far. */
+  /** A hash of all events so far, as sixteen hex digits. */
   get hash(): string {
     return [this.#hashA, this.#hashB].map(half => (half >>> 0).toString(16).padStart(8, '0')).join('')
   }
 
-  /** Moves wall clocks, not time itself. */
+  /** Moves the wall clocks, but not the monotonic time. */
   jumpWall(byMs: number): void {
     this.#wallJumpMs += byMs
     this.note('clock jumps', '', byMs, 0)
   }
 
-  /** Lets `task` happen in `delayMs`. */
+  /** Schedules `task` to run in `delayMs`. */
   after(delayMs: number, task: () => void): Timer {
     invariant(delayMs >= 0, 'nothing happens in the past')
     const event: Event = { dueMs: this.#nowMs + delayMs, tie: this.prng.uint32(), task }
@@ -63,7 +64,7 @@ export class Scheduler {
     return { cancel: () => this.#cancel(event) }
   }
 
-  /** Puts what happens into the hash and, where somebody listens, into the trace. */
+  /** Adds an occurrence to the hash and, if `onTrace` is set, to the trace. */
   note(kind: string, subject: string, a: number, b: number): void {
     this.#mixText(kind)
     this.#mixText(subject)
@@ -76,8 +77,8 @@ export class Scheduler {
   }
 
   /**
-   * Lets events happen until `done`, until nothing is left to happen, or until `limitMs` more have passed; then time stands
-   * at that limit. Returns whether it was `done`.
+   * Runs events until `done` returns true, and then returns true. If the events run out or `limitMs` passes first, it
+   * advances the time to that limit and returns false.
    */
   async run(limitMs: number, done: () => boolean = () => false): Promise<boolean> {
     const untilMs = this.#nowMs + limitMs
@@ -100,7 +101,7 @@ export class Scheduler {
     return true
   }
 
-  /** The clock of one process; its timers die with it. */
+  /** Returns the clock of one process. Its timers stop firing once `isAlive` is false. */
   clock(isAlive: () => boolean): Clock {
     return {
       nowMs: () => this.wallMs,
@@ -178,8 +179,8 @@ function isBefore(a: Event, b: Event): boolean {
 }
 
 /**
- * Everything that waits only for promises has run when this resolves: the event loop reaches an immediate only when no tick
- * and no microtask is left.
+ * Resolves after all code that waits only for promises has run. The event loop runs an immediate only when no tick and
+ * no microtask is left.
  */
 function rest(): Promise<void> {
   return new Promise(resolve => setImmediate(resolve))

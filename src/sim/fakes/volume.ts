@@ -1,4 +1,4 @@
-/** Volumes for `--journal-store`, and the folder of a machine at which one is mounted. */
+/** Simulated volumes for `--journal-store`, and the mount point through which a machine uses one. */
 import { TidelogError } from '../../base/errors.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -6,11 +6,14 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import type { Volume } from '../../io/volume.ts'
 import { SimulatedBucket } from './object-store.ts'
 
-/** A put is four round trips to a network file system and a sync: 2.5 ms on average, and at times twenty times as long. */
+/**
+ * The latency range for half a put. A put is four round trips to a network file system and a sync: 2.5 ms on average,
+ * and occasionally twenty times as long.
+ */
 const halfPutMs = [0.5, 2] as const
 
 export class SimulatedVolume extends SimulatedBucket {
-  /** Null for an empty one, and for a mount point with nothing mounted. */
+  /** The volume's id. Null for an empty volume, and for a mount point with nothing mounted. */
   id: string | null = null
 
   constructor(clock: Clock, prng: Prng) {
@@ -19,7 +22,7 @@ export class SimulatedVolume extends SimulatedBucket {
   }
 }
 
-/** `mounted` may change while the process runs. */
+/** Returns a machine's mount point. The result of `mounted` may change while the process runs. */
 export function mountPoint(mounted: () => SimulatedVolume | null, isAlive: () => boolean): Volume {
   const storeOf = (volume: SimulatedVolume): ObjectStore => {
     const store = volume.connect(isAlive)

@@ -1,4 +1,7 @@
-/** The machines of a run of whole nodes, the network and the object store between them, and the faults that a scenario can cause. */
+/**
+ * The cluster of a whole-node simulation: its machines, the network, the object store, and the faults that a scenario
+ * can inject.
+ */
 import { BufferPool } from '../../base/buffer-pool.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -22,11 +25,11 @@ export interface Anomaly {
   readonly atMs: number
 }
 
-/** Clients of one feature, with their oracle. */
+/** The clients that exercise one feature, with their oracle. */
 export interface Feature {
   /** Creates its topics and starts its clients. */
   begin(): Promise<void>
-  /** All faults are over: stops its clients and checks what they have left. */
+  /** Called after all faults have ended. Stops the clients and checks the resulting data. */
   finish(): Promise<void>
 }
 
@@ -38,21 +41,23 @@ export class NodesCluster {
   readonly prng: Prng
   readonly plan: Plan
   readonly #machines = new Map<number, Machine>()
-  /** Those that are in the cluster now: `add` and `takeAway` change them. */
+  /** The machines that are currently in the cluster. `add` and `takeAway` change the set. */
   readonly machines: ReadonlyMap<number, Machine> = this.#machines
   readonly links: Links
   readonly bucket: SimulatedBucket | null
-  /** Of all frames: overwritten as soon as it is given back, so that whoever still looks at it is found out. */
+  /**
+   * The pool for all frames. A buffer is overwritten as soon as it is released, which exposes any use after release.
+   */
   readonly memory = new BufferPool(1 << 20, true)
   readonly counts = new Map<string, number>()
   readonly anomalies: Anomaly[] = []
-  /** Told of what the brokers log. */
+  /** Called with each event that a broker logs. */
   readonly eventListeners: ((nodeId: number, event: BrokerEvent) => void)[] = []
   readonly startListeners: ((nodeId: number) => void)[] = []
-  /** Requests that go through `unlessPaused` wait. */
+  /** While true, requests that go through `unlessPaused` wait. */
   isPaused = false
   #underWay = 0
-  /** For each way between two nodes: no later message arrives before this. */
+  /** For each direction between two nodes, the earliest time at which the next message may arrive. */
   readonly #arrivalsMs = new Map<string, number>()
   readonly clusterId: TopicId
   #newest: Metadata | null = null
@@ -71,7 +76,7 @@ export class NodesCluster {
     for (const [i, role] of (this.plan.roles ?? []).entries()) this.machine(i + 1).role = role
   }
 
-  /** It is not yet one of `machines`. */
+  /** Creates a machine without adding it to `machines`. */
   newMachine(nodeId: NodeId, own: Partial<MachineParts> = {}): Machine {
     const { slowness, tuning, scrub, settings, hasStore } = this.plan
     const rack = this.plan.wishes.hasZones === true ? (zones[(nodeId - 1) % zones.length] as string) : ''
@@ -115,7 +120,7 @@ export class NodesCluster {
           this.count(`store: ${kind}`)
           this.scheduler.note(`store ${kind}`, key, bytes, 0)
         },
-        // Only the heartbeat is overwritten.
+        // Heartbeat objects are the only ones that may be overwritten.
         onMisuse: what => void (/^\w{32}\/h\//.test(what) || this.broken('misuse of the store', what)),
       },
     )
@@ -135,7 +140,7 @@ export class NodesCluster {
 
   // ── time, for scenarios
 
-  /** Lets time pass; ends early when something is wrong. */
+  /** Advances virtual time by `ms`. Returns early if an anomaly is found. */
   async pass(ms: number): Promise<void> {
     await this.scheduler.run(ms, () => this.isBroken)
   }
@@ -145,7 +150,7 @@ export class NodesCluster {
     return isTrue()
   }
 
-  /** The same for a condition that is too expensive to evaluate after every event. */
+  /** Like `until`, for a condition that is too expensive to evaluate after every event. */
   async poll(isTrue: () => boolean, everyMs: number, limitMs: number): Promise<boolean> {
     for (let waitedMs = 0; !this.isBroken; waitedMs += everyMs) {
       if (isTrue()) return true
@@ -155,7 +160,7 @@ export class NodesCluster {
     return false
   }
 
-  /** Lets time pass until the work is done. Null: it was not done in time. */
+  /** Advances virtual time until `work` resolves. Returns null if it does not resolve within `limitMs`. */
   async complete<T>(work: Promise<T>, limitMs: number): Promise<{ readonly value: T } | null> {
     let done: { readonly value: T } | null = null
     this.spawn(async () => {
@@ -185,7 +190,7 @@ export class NodesCluster {
     }
   }
 
-  /** Holds back the requests that go through `unlessPaused`, and waits for those under way. */
+  /** Holds back new requests that go through `unlessPaused`, and waits for those in flight. */
   async pauseClients(): Promise<void> {
     this.isPaused = true
     await this.until(() => this.#underWay === 0, startLimitMs)
@@ -206,12 +211,12 @@ export class NodesCluster {
     return this.nodeIds.flatMap(() => left.splice(this.prng.between(0, left.length), 1))
   }
 
-  /** Of the nodes that answer clients. */
+  /** The engines of the nodes that are serving clients. */
   get engines(): readonly Engine[] {
     return [...this.machines.values()].flatMap(({ life }) => (life?.isServing && life.engine ? [life.engine] : []))
   }
 
-  /** The newest that any node has applied, also one that has ended since. */
+  /** The newest metadata that any node has applied, including nodes that have stopped since. */
   get metadata(): Metadata | null {
     const era = () => this.#newest?.era ?? 0
     for (const { life } of this.machines.values()) {
@@ -222,7 +227,7 @@ export class NodesCluster {
     return this.#newest
   }
 
-  /** The cluster goes on from an older state. */
+  /** Forgets the newest metadata. Call it when the cluster continues from an older state. */
   forgetMetadata(): void {
     this.#newest = null
   }
@@ -248,7 +253,7 @@ export class NodesCluster {
     await this.until(() => joiner.identity !== null || joiner.refusal !== null, startLimitMs)
     const { identity, files, refusal } = joiner
     if (identity === null && !this.isBroken) this.broken('no start', `a node gets no id: ${refusal ?? 'it waits'}`)
-    // The run is broken, and its scenario comes to its end with any node.
+    // The run has already failed. Any node id lets the scenario run to its end.
     if (identity === null) return this.nodeIds[0] as NodeId
     const { nodeId } = identity
     const machine = this.#machines.get(nodeId) ?? this.newMachine(nodeId)
@@ -267,7 +272,10 @@ export class NodesCluster {
     return nodeId
   }
 
-  /** A stateless node that is no founder. It finds the others by itself, and nobody gives it an id. */
+  /**
+   * Starts a new stateless node that is not a founder. It discovers the other nodes itself, and is not assigned an id
+   * by the cluster.
+   */
   addStateless(): NodeId {
     const nodeId = (Math.max(...this.links.nodeIds) + 1) as NodeId
     this.#machines.set(nodeId, this.newMachine(nodeId))
@@ -275,7 +283,10 @@ export class NodesCluster {
     return nodeId
   }
 
-  /** Kills a machine for good: clients and checks no longer know it. The metadata keeps the node until the scenario removes it. */
+  /**
+   * Kills a machine permanently and hides it from clients and checks. The node stays in the metadata until the scenario
+   * removes it.
+   */
   takeAway(nodeId: number): Machine {
     const machine = this.machine(nodeId)
     this.kill(nodeId)
@@ -283,13 +294,16 @@ export class NodesCluster {
     return machine
   }
 
-  /** With three replicas, or one on a standalone node. Returns when all running nodes know it. */
+  /**
+   * Creates a topic with three replicas, or fewer if fewer nodes are serving. Returns when all running nodes know the
+   * topic.
+   */
   async createTopic(name: string, partitions: number, configs: Readonly<Record<string, string>>): Promise<void> {
     if (this.isBroken) return
     const replicationFactor = Math.min(this.engines.length, 3)
     const all = new Map(Object.entries(configs))
     if (replicationFactor === 1) all.delete('min.insync.replicas')
-    // Stateless nodes know a topic before the store has it, and until then the loss of all disks takes it.
+    // Stateless nodes know a topic before it is in the object store. Until it is, losing all disks loses the topic.
     let mayBeLost = this.metadata?.isStateless === true
     this.spawn(async () => {
       const outcome = await this.engines[0]?.createTopic({ name, partitions, replicationFactor, configs: all })
@@ -306,7 +320,7 @@ export class NodesCluster {
     this.machine(nodeId).kill()
   }
 
-  /** Kills a stateless node, and takes its disk away. */
+  /** Kills a stateless node and destroys its disk. */
   wipe(nodeId: number): void {
     this.kill(nodeId)
     this.count('disks lost')
@@ -319,7 +333,7 @@ export class NodesCluster {
     this.machine(nodeId).losePower()
   }
 
-  /** A graceful stop, to its end. */
+  /** Shuts a node down gracefully, and waits until its process has ended. */
   async stop(nodeId: number): Promise<void> {
     const machine = this.machine(nodeId)
     if (machine.life?.isServing !== true) return
@@ -343,7 +357,7 @@ export class NodesCluster {
     this.links.part(groups as NodeId[][])
   }
 
-  /** The connections between the node and these others stay open, and carry nothing for that time. */
+  /** Makes the connections between the node and `others` hang for `ms`: they stay open but deliver nothing. */
   hang(nodeId: number, others: readonly number[], ms: number): void {
     this.count('hanging connections')
     this.scheduler.note('hangs', `${nodeId} | ${others.join(' ')}`, Math.round(ms), 0)
@@ -357,13 +371,13 @@ export class NodesCluster {
     this.links.part([])
   }
 
-  /** Ends every life: what hangs on a timer is let go. */
+  /** Kills all nodes, which abandons the work that waits on their timers. */
   end(): void {
     for (const machine of this.machines.values()) machine.kill()
   }
 }
 
-/** Messages take their time, and none overtakes another that goes the same way. */
+/** Returns a function that delivers messages after a random latency, in order for each direction between two nodes. */
 function inOrder(
   scheduler: Scheduler,
   prng: Prng,

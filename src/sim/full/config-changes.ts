@@ -19,14 +19,14 @@ const defaults = [
   { name: 'log.cleaner.delete.retention.ms', setting: 'deleteRetentionMs' },
 ] as const
 
-/** Longer than a request waits. */
+/** Longer than the broker's timeout for one request. */
 const alterLimitMs = 90_000
-/** After which an operator's tool tries again. */
+/** The timeout after which the operator's tool retries. */
 const attemptMs = 35_000
 
 /**
- * Several changes at once, through different nodes and during a fault. All that were acknowledged must hold afterwards, on every node
- * and with the node's own value before the cluster's.
+ * Makes several config changes at once, through different nodes and during a fault. Every acknowledged change must then
+ * be in effect on every node, and a per-broker value must override the cluster-wide one.
  */
 export async function changeConfigs(run: NodesRun): Promise<void> {
   const { prng } = run
@@ -57,7 +57,10 @@ export async function changeConfigs(run: NodesRun): Promise<void> {
   }
 }
 
-/** A disk is replaced under a throttle: no more is copied to it than the rate allows, writes go on, and without the throttle all gets healthy. */
+/**
+ * Replaces a disk while replication is throttled. Copying to the new disk must stay within the rate, writes must
+ * continue, and the cluster must become healthy once the throttle is lifted.
+ */
 export async function throttleCopies(run: NodesRun): Promise<void> {
   const { prng } = run
   const side = prng.pick(['leader', 'follower'])
@@ -69,7 +72,8 @@ export async function throttleCopies(run: NodesRun): Promise<void> {
   await mustEnd(run, alterBroker(run, clusterWide, `${side}.replication.throttled.rate`, rate))
   const applied = run.metadata?.applied ?? 0
   await run.poll(() => run.engines.every(engine => engine.node.metadata.applied >= applied), 20, startLimitMs)
-  // A throttle may have left a replica behind meanwhile. Then the cluster never says "healthy", and no disk may go.
+  // The throttle may already have left a replica lagging. The cluster then never reports "healthy", and no disk may be
+  // removed.
   if ((await run.complete(run.health.isHealthyAt(nodeId), 2000))?.value === true && !run.isBroken) {
     await takeDown(run, nodeId)
     const before = run.metadata?.nextSegmentId ?? 0
@@ -105,10 +109,13 @@ export async function pauseCopies(run: NodesRun, topic: string): Promise<() => P
   return () => setRate(null)
 }
 
-/** A reply has at least one batch, whatever the rate. */
+/** How far a sender may exceed the throttle: a response has at least one batch, whatever the rate. */
 const overshootBytes = 1000
 
-/** Of segments of the main topic that were sealed before one with the id `before` was opened, and that the node's new disk has whole. */
+/**
+ * The total size of the main topic's segments that are complete on the node's new disk. Counts only segments that were
+ * sealed before the segment with id `before` was opened.
+ */
 function copiedBytes(run: NodesRun, nodeId: NodeId, before: number): number {
   const { diskId } = run.machine(nodeId)
   const partitions = run.metadata?.topicNamed(topicName)?.partitions ?? []
@@ -128,7 +135,7 @@ function alterBroker(run: NodesRun, scope: number, name: string, value: number |
   return alter(run, resource, name, value === null ? null : String(value))
 }
 
-/** Asks again until it is acknowledged. Null removes the config. */
+/** Alters a config, and retries until the change is acknowledged. A null `value` removes the config. */
 async function alter(
   run: NodesRun,
   resource: { readonly resourceType: number; readonly resourceName: string },
@@ -145,7 +152,7 @@ async function alter(
     const asked = life.broker.handle(sliceRope(request, frameLengthBytes, request.length), life.connection)
     run.spawn(async () => {
       const frame = await asked.catch(failure => {
-        // A broker that stops in order closes the connection.
+        // A broker that is shutting down gracefully closes the connection, which is not a failure.
         if (life.isServing) run.broken('request failed', `${api.name}: ${inFull(failure)}`)
         return null
       })

@@ -1,4 +1,7 @@
-/** Corrupts replicas behind the nodes' backs, and checks that each is repaired, and is not counted again before that. */
+/**
+ * Silently corrupts replicas on disk. Checks that each one is repaired, and is not counted as complete again before its
+ * repair.
+ */
 
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import type { Partition } from '../../engine/partition/partition.ts'
@@ -7,7 +10,7 @@ import { perhapsFault, takeDown } from './operator.ts'
 import type { NodesRun } from './run.ts'
 import { DiskContents, pathOfSegment } from './stored-batches.ts'
 
-/** For a reader or the scrubber to find a corrupt file, and for its repair. */
+/** Time limit for a reader or the scrubber to find a corrupt file, and for the repair to finish. */
 const repairLimitMs = 30_000
 
 interface Replica {
@@ -15,9 +18,9 @@ interface Replica {
   readonly partition: PartitionId
   readonly segment: Segment
   readonly name: string
-  /** Of the segment file. */
+  /** The path of the segment file. */
   readonly path: string
-  /** So much of that never changes. */
+  /** The length of the segment file's prefix that can no longer change. */
   readonly bytes: number
   readonly isAtLeader: boolean
 }
@@ -26,14 +29,14 @@ interface Harmed extends Replica {
   readonly isWhole: () => boolean
 }
 
-/** The segment file or seal file of one of three replicas gets a flipped bit, loses its end, or is deleted. */
+/** Damages the segment file or seal file of one of three replicas: flips a bit, truncates the file, or deletes it. */
 export async function corruptReplica(run: NodesRun): Promise<void> {
   const { prng } = run
   await run.mustBeHealthy(prng.pick(run.nodeIds))
   const open = prng.chance(0.3) ? replicaSets(run, 'open').flat() : []
   const replicas = open.length > 0 ? open : replicaSets(run, 'sealed').flat()
   if (replicas.length === 0 || run.isBroken) return
-  // Readers and coordinators meet the replica of the leader.
+  // Prefers the leader's replica, because consumers and coordinators read from it.
   const led = replicas.filter(({ isAtLeader }) => isAtLeader)
   const replica = prng.pick(led.length > 0 && prng.chance(0.7) ? led : replicas)
   const { files, nodeId } = replica.machine
@@ -49,14 +52,14 @@ export async function corruptReplica(run: NodesRun): Promise<void> {
   else if (how === 'truncated') files.poke(path, original.subarray(0, position))
   else files.remove(path)
   const harmed = files.exists(path) ? files.peek(path) : null
-  // A new seal file may have another index.
+  // A rebuilt seal file may have a different index, so it only has to differ from the damaged file.
   const isRight = (now: Buffer) =>
     isSeal ? harmed?.equals(now) !== true : original.equals(now.subarray(0, replica.bytes))
   run.start(nodeId)
   await awaitRepairs(run, [{ ...replica, isWhole: () => files.exists(path) && isRight(files.peek(path)) }])
 }
 
-/** All replicas of a sealed segment are corrupt at once, and each batch is valid in one of them. */
+/** Corrupts all replicas of a sealed segment at once. Each batch stays intact in at least one replica. */
 export async function corruptAllReplicas(run: NodesRun): Promise<void> {
   const { prng } = run
   await run.mustBeHealthy(prng.pick(run.nodeIds))
@@ -98,7 +101,7 @@ async function awaitRepairs(run: NodesRun, replicas: readonly Harmed[]): Promise
     return replicas.every(isOver)
   }
   if (run.prng.chance(0.5)) {
-    // The node forgets what it has found, or dies in the middle of the repair.
+    // Cuts the power, so that the node forgets the corruption it has found or dies in the middle of the repair.
     await run.poll(() => watch() || uncounted.size > 0, 1, repairLimitMs)
     await run.pass(run.prng.pick([0, 0, 10]) * run.prng.float())
     for (const { machine } of [...uncounted].slice(0, 1)) {
@@ -111,18 +114,21 @@ async function awaitRepairs(run: NodesRun, replicas: readonly Harmed[]): Promise
     const { machine, name } = replicas.find(one => !isOver(one)) as Harmed
     run.broken('corruption stays', `node ${machine.nodeId} keeps a corrupt replica of ${name}`)
   }
-  // Until the new files are durable, and the replicas count again.
+  // Waits until the new files are durable and the replicas count as complete again.
   await run.mustBeHealthy(run.prng.pick(run.nodeIds))
   for (const { machine, path } of replicas) machine.corrupted.delete(path)
 }
 
-/** A replica that was copied anew is durable, and counts, before the flusher has written all of its file. */
+/**
+ * Whether the repaired data is still partly in the journal. A recopied replica is durable, and counts as complete,
+ * before the flusher has written its whole file.
+ */
 function isInJournal({ machine: { files }, partition, segment, path, bytes }: Replica): boolean {
   const isShort = !files.exists(path) || files.file(path).size < bytes
   return isShort && segment.end !== null && new DiskContents(files).has(partition, segment, segment.end)
 }
 
-/** For each retained segment that three disks have in a file, its replicas. */
+/** Returns the replicas of each retained segment that has a segment file on three disks. */
 function replicaSets(run: NodesRun, state: 'open' | 'sealed'): Replica[][] {
   const machines = [...run.machines.values()]
   return [...(run.metadata?.topics.values() ?? [])].flatMap(({ id: topicId, name, partitions }) =>
@@ -143,7 +149,10 @@ function replicaSets(run: NodesRun, state: 'open' | 'sealed'): Replica[][] {
   )
 }
 
-/** 0 where the machine's file is not complete, or, of an open segment, has nothing that a checkpoint covers. */
+/**
+ * The length of the segment file's prefix that can no longer change. Returns 0 if a sealed segment's file is
+ * incomplete, or if no checkpoint covers any of an open segment's file.
+ */
 function stableBytes({ machine, partition, segment, path }: Omit<Replica, 'name' | 'bytes' | 'isAtLeader'>): number {
   const { files, life } = machine
   if (!files.exists(path)) return 0

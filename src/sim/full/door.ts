@@ -1,6 +1,7 @@
 /**
- * What whole nodes offer to the clients of the cluster simulation (`cluster/client-door.ts`): requests of Kafka's protocol, as any client
- * sends them. A node that does not lead a partition is asked all the same, and whoever asks goes on to the one that it names.
+ * Implements `ClientDoor`, the interface that the cluster simulation's clients use, with ordinary Kafka requests to
+ * whole nodes. A client may address a node that does not lead the partition; it then continues at the leader that this
+ * node names.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -23,7 +24,7 @@ import { isCutOff } from './kafka-client.ts'
 import type { Life } from './machine.ts'
 
 export const notIdempotent = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
-/** How the topic stores batches: as they come. */
+/** The topic stores batches unchanged. */
 const plainly = { stampsAppendTime: false }
 const requestTimeoutMs = 30_000
 
@@ -38,9 +39,9 @@ export class KafkaDoor implements ClientDoor {
   readonly partitions: number
   readonly #cluster: NodesCluster
   readonly #latency: Prng
-  /** By what a stored batch looks like: its first serial. */
+  /** Maps a batch's fingerprint to the serial number of its first record. */
   readonly #serials = new Map<string, number>()
-  /** By the life of a node, and the partition. */
+  /** What clients were last shown, by node incarnation and partition. */
   readonly #shown = new WeakMap<Life, Map<number, Shown>>()
   readonly #topic: string
   #correlation = 0
@@ -77,7 +78,7 @@ export class KafkaDoor implements ClientDoor {
     })
   }
 
-  /** Where that node says the partition ends; null where it responds with an error. */
+  /** Asks `node` for the partition's latest offset. `onAnswer` gets null if the node responds with an error. */
   findEnd(node: number, partitionIndex: number, onAnswer: (end: number | null) => void): void {
     this.#visit(node, onAnswer, async life => {
       const answer = await this.#ask(life, apis.listOffsets, 5, {
@@ -100,7 +101,7 @@ export class KafkaDoor implements ClientDoor {
       })
       const { errorCode = -1, baseOffset: base = -1 } = answer?.responses[0]?.partitionResponses[0] ?? {}
       const error = kafkaErrorName(errorCode)
-      // What a client is told of a refusal does not say whether the records were written before.
+      // A Kafka error code does not tell the client whether the records were written.
       if (error !== 'NONE') return { ok: false, error, isDefinite: false }
       return {
         ok: true,
@@ -162,7 +163,8 @@ export class KafkaDoor implements ClientDoor {
     if (error !== 'NONE') return { ok: false, error }
     const { highWatermark, logStartOffset: logStart } = found
     const records = this.#recordsOf(flattenRope(found.records ?? ropeOf()), from, recordsMax)
-    // Whoever began to write meanwhile, or has ended, is held to nothing.
+    // The guarantees for reads at the writer do not apply to a node that became or ceased to be the writer during the
+    // fetch.
     const isWriter = wasWriter && store.isReady && store.leaderEpoch === leaderEpoch
     return { ok: true, records, highWatermark, logStart, leaderEpoch, isWriter }
   }
@@ -192,7 +194,10 @@ export class KafkaDoor implements ClientDoor {
     return records
   }
 
-  /** What a life of a node shows does not go back, although it asks now this one, now that. */
+  /**
+   * Keeps the offsets and leader epoch shown through one node incarnation from decreasing, although its reads may go to
+   * different leaders.
+   */
   #show(life: Life, partition: number, now: Shown): Shown {
     const partitions = this.#shown.get(life) ?? new Map<number, Shown>()
     this.#shown.set(life, partitions)
@@ -206,7 +211,10 @@ export class KafkaDoor implements ClientDoor {
     return shown
   }
 
-  /** A request and its answer cross a network that loses either now and then; a node that ended answers nothing. */
+  /**
+   * Sends a request to a node over a simulated network, which occasionally loses the response. A node that is down does
+   * not respond.
+   */
   #visit<T>(node: number, onAnswer: (answer: T) => void, ask: (life: Life) => Promise<T>): void {
     this.after(this.#latencyMs(), () => {
       const life = this.#cluster.machines.get(node)?.life ?? null
@@ -217,7 +225,8 @@ export class KafkaDoor implements ClientDoor {
           this.after(this.#latencyMs(), () => onAnswer(answer))
         },
         error => {
-          // The connection is closed: how a broker says that something is wrong with acks=0, and that it stops.
+          // A broker closes the connection to signal an error with acks=0, and when it shuts down. Neither is an
+          // anomaly.
           const isClosed = error instanceof ProtocolError && (!life.isServing || error.message.includes('acks=0'))
           if (!life.isOver && !isClosed && !isCutOff(error))
             this.#cluster.broken('request failed', `node ${node}: ${inFull(error)}`)
@@ -235,7 +244,7 @@ export class KafkaDoor implements ClientDoor {
     const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
     const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
     const answer = await life.broker?.handle(frame, life.connection)
-    // acks=0: nobody waits.
+    // With acks=0 there is no response.
     if (answer == null) return new Promise(() => {})
     const copy = Buffer.concat(answer.chunks as Buffer[], answer.length)
     answer.release?.()
@@ -247,7 +256,10 @@ export class KafkaDoor implements ClientDoor {
   }
 }
 
-/** In which epoch a batch was written; null where the node does not write that one any more. */
+/**
+ * The leader epoch in which the batch at `base` was written. Returns null if the node is no longer the leader in that
+ * epoch.
+ */
 function epochOf(store: PartitionStore | undefined, base: number): number | null {
   if (store?.isReady !== true || store.epochOf(base as Offset) !== store.leaderEpoch) return null
   return store.leaderEpoch

@@ -1,4 +1,7 @@
-/** A client that asks every node where the main topic's partitions end: no node may state less than any node has stated before. */
+/**
+ * A client that asks every node for the latest offsets of the main topic's partitions. No node may report a lower
+ * offset than any node reported earlier.
+ */
 import type { Feature, NodesCluster } from './cluster.ts'
 import type { KafkaDoor } from './door.ts'
 
@@ -7,7 +10,7 @@ const pauseMs = 250
 export class Ends implements Feature {
   readonly #cluster: NodesCluster
   readonly #door: KafkaDoor
-  /** By partition. */
+  /** The highest latest offset reported so far, by partition. */
   readonly #stated = new Map<number, number>()
   #isStopping = false
 

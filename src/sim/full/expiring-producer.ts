@@ -14,12 +14,15 @@ import { KafkaClient, orNull } from './kafka-client.ts'
 export const deliveryMs = 12_000
 const requestMs = 3000
 const backoffMs = 100
-/** Of one batch. Nothing but its expiry would end more of them. */
+/**
+ * Limit on OUT_OF_ORDER_SEQUENCE_NUMBER errors for one batch. Beyond it the producer counts as stuck, because only the
+ * batch's expiry would end the errors.
+ */
 const outOfOrderMax = 4
 
 interface Pending {
   readonly value: string
-  /** Null until it is first sent, and after the epoch was raised. */
+  /** Null until the batch is first sent, and again after an epoch bump. */
   numbers: { readonly producerEpoch: number; readonly baseSequence: number } | null
   isRetried: boolean
   outOfOrder: number
@@ -37,7 +40,7 @@ class Sequences {
     for (const batch of this.queue) batch.numbers = null
   }
 
-  /** The batch to send, with its numbers. */
+  /** Returns the next batch to send, and assigns its epoch and sequence number if it has none. */
   head(): Pending | undefined {
     if (this.isUnresolved) this.raiseEpoch()
     const [batch] = this.queue
@@ -90,7 +93,7 @@ export class ExpiringProducer {
     })
   }
 
-  /** Sends to that node until `isOver`. */
+  /** Sends the queued batches to `nodeId` until `isOver`. */
   async run(nodeId: number, isOver: () => boolean): Promise<void> {
     const client = new KafkaClient(this.#cluster)
     while (!isOver()) {

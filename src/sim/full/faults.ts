@@ -1,4 +1,4 @@
-/** What goes wrong by itself: each fault begins, lasts for a while, and ends. */
+/** Faults that occur without operator action. Each function starts a fault, lets it last for a while, and ends it. */
 import type { NodeId } from '../../base/ids.ts'
 import { asksForProducers } from '../../chain/queries.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
@@ -27,7 +27,7 @@ export async function part(run: NodesRun): Promise<void> {
   run.heal()
 }
 
-/** Unlike a cut, nobody is told of it. */
+/** Makes a node's connections hang. Unlike with `part`, the nodes are not notified of a lost connection. */
 async function hang(run: NodesRun): Promise<void> {
   const [nodeId = 1, ...others] = run.shuffledNodeIds()
   const ms = run.prng.pick([500, 4000]) * run.prng.float()
@@ -36,8 +36,9 @@ async function hang(run: NodesRun): Promise<void> {
 }
 
 /**
- * A node begins to write a segment of the transactional topic and has to ask for the producer state. At that moment it loses one replica
- * briefly, and its other connections hang. Chance alone rarely comes to that.
+ * Waits until a node starts writing a segment of the transactional topic and must request the producer state. Then
+ * briefly partitions one replica away and makes the writer's other connections hang. Random faults rarely hit this
+ * timing.
  */
 export async function cutAroundSeal(run: NodesRun): Promise<void> {
   const { prng } = run
@@ -68,14 +69,15 @@ export async function cutAroundSeal(run: NodesRun): Promise<void> {
 }
 
 /**
- * A node restarts, reaches all others but one, and is assigned a partition of the transactional topic. The missing connection comes up
- * while it still asks for the producer state, and leads to a replica of its first segment. Afterwards that replica leads.
+ * Restarts a node so that it reaches all nodes but one, and makes it the leader of a partition of the transactional
+ * topic. The missing node is a replica of its first segment, and connects while the new leader is still requesting the
+ * producer state. Afterwards that replica becomes the leader.
  */
 export async function connectLate(run: NodesRun): Promise<void> {
   const partitionAt = (engine?: Engine | null) => engine?.topicByName(inputTopic)?.partitions[0]
   const { replicas = [] } = partitionAt(run.engines[0]) ?? {}
   const nodeIds = run.shuffledNodeIds() as readonly NodeId[]
-  // Without a replica of the segment before, it has to ask.
+  // Picks a node without a replica of the previous segment, so that it must request the producer state.
   const writer = nodeIds.find(nodeId => !replicas.includes(nodeId))
   const [late, third, ...rest] = nodeIds.filter(nodeId => nodeId !== writer)
   if (writer === undefined || late === undefined || third === undefined) return
@@ -126,7 +128,10 @@ export async function stop(run: NodesRun, nodeId = run.prng.pick(run.nodeIds)): 
   run.start(nodeId)
 }
 
-/** Longer than a node waits for it, at times. A node restarts meanwhile, and has nothing in its caches. */
+/**
+ * An object store outage, sometimes longer than a node's timeout for the store. A node usually restarts during it, and
+ * so has empty caches.
+ */
 async function storeAway(run: NodesRun, bucket: SimulatedBucket): Promise<void> {
   run.count('outages of the store')
   run.scheduler.note('store is away', '', 0, 0)

@@ -7,7 +7,7 @@ import { consumedTopic, type GroupGround, type GroupProcess, GroupWorkload } fro
 import type { Answer } from '../single/world.ts'
 import { type Feature, type NodesCluster, startLimitMs } from './cluster.ts'
 
-/** What a client waits for a response. */
+/** How long a client waits for a response. */
 const answerMs = 4_000
 const againMs = 100
 
@@ -44,7 +44,7 @@ export class Groups implements Feature {
     cluster.spawn(prng => simpleCommitter(groups, prng, 'simple'))
   }
 
-  /** Committed offsets get into sealed segments, too. */
+  /** Creates the offsets topic with tiny segments, so that committed offsets also end up in sealed segments. */
   async #prepare(): Promise<void> {
     await this.#workload.makeTopic()
     const { storage } = (await this.#coordinator('simple')).node
@@ -89,7 +89,7 @@ export class Groups implements Feature {
     }
   }
 
-  /** A node that says it coordinates the group. It may be one that is cut off and does not know better. */
+  /** Finds a node that claims to be the group's coordinator. It may be a stale coordinator in a network partition. */
   async #coordinator(group = 'simple'): Promise<GroupProcess> {
     const cluster = this.#cluster
     for (; ; await cluster.sleep(againMs)) {

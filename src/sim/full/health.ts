@@ -1,7 +1,12 @@
 /**
- * Healthy means that any one node may be lost. Whenever a node's own health check says "healthy", this is held against the disks and the
- * store: every retained record of a topic with several replicas is on two disks or in the store, every open segment could be recovered
- * without any one disk, and so could the metadata quorum. Which segments there are comes from the metadata; which node has them does not.
+ * Verifies the health check. "Healthy" means that any one node may be lost. Whenever a node reports "healthy", this is
+ * checked against the disks and the object store:
+ *
+ * - Every retained record of a replicated topic is on two disks or in the object store.
+ * - Every open segment could be recovered without any one disk.
+ * - The metadata quorum survives the loss of any one disk.
+ *
+ * The list of segments comes from the metadata, but their locations come from the disks themselves.
  */
 
 import { fenceQuorumOf, isGivenUp, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
@@ -12,9 +17,12 @@ import type { Machine } from './machine.ts'
 import { DiskContents, isInStore, pathOfSegment } from './stored-batches.ts'
 
 const watchMs = 100
-/** Without a change of the metadata the disks are read again after this. */
+/** The interval at which the disks are reread while the metadata does not change. */
 const rereadMs = 1000
-/** A lease and an election: until then a node cannot know that another has lost its disk. */
+/**
+ * The time for a lease to expire plus an election. Before it has passed, a node cannot know that another node has lost
+ * its disk.
+ */
 const noticeMs = 3000
 
 interface Disk {
@@ -30,14 +38,14 @@ export class Health {
     this.#cluster = cluster
   }
 
-  /** Asks one node after the other, for as long as the run goes on. */
+  /** Polls the nodes' health round-robin until the run ends. */
   watch(turn = 0): void {
     const { scheduler, nodeIds } = this.#cluster
     this.#cluster.spawn(() => this.isHealthyAt(nodeIds[turn % nodeIds.length] as number))
     scheduler.after(watchMs, () => this.watch(turn + 1))
   }
 
-  /** What `tidelog cluster health` says at that node; "healthy" is judged. */
+  /** Returns whether `tidelog cluster health` reports "healthy" at this node. If it does, the claim is verified. */
   async isHealthyAt(nodeId: number): Promise<boolean> {
     const cluster = this.#cluster
     const life = cluster.machines.get(nodeId)?.life
@@ -56,12 +64,12 @@ export class Health {
     return true
   }
 
-  /** Of sealed segments, until they have all their replicas; the most that any node reports. */
+  /** The bytes of sealed segments that must still be copied for full replication: the maximum that any node reports. */
   get missingBytes(): number {
     return Math.max(0, ...this.#cluster.engines.map(engine => viewCluster(engine, engine.topics(), 0).missingBytes))
   }
 
-  /** What each node says is wrong, for people. */
+  /** The problems that each node reports, as readable text. */
   get problems(): string {
     const told = this.#cluster.engines.map(engine => {
       const { status, problems, affected } = viewCluster(engine, engine.topics(), 3)
@@ -71,7 +79,10 @@ export class Health {
     return told.join('\n')
   }
 
-  /** `known`: by the node that answered, which cannot vouch for a replication factor that it has not heard of. */
+  /**
+   * Describes why the loss of one node would not be survived, or returns null if it would. `known` is the responding
+   * node's metadata: that node cannot vouch for a replication factor that it has not yet seen.
+   */
   #whyNotSafe(known: Metadata): string | null {
     const { metadata, machines, scheduler } = this.#cluster
     if (metadata === null) return null
@@ -100,11 +111,11 @@ export class Health {
     const watermarks = engines.map(engine => engine.topicById(partition.topicId)?.partitions[partition.index])
     const end = segment.end ?? Math.max(0, ...watermarks.map(one => one?.highWatermark ?? 0))
     if (segment.state === 'deleting' || isGivenUp(segment) || end <= Math.max(segment.base, logStart)) return null
-    // It needs no disk. The scenarios that wipe disks judge that.
+    // A segment with `tidelog.flush=store` needs no disk. The scenarios that wipe disks check its durability.
     if (isStored(segment)) return null
     if (segment.sealReason === 'compaction' && segment.bytes === 0) return null
     const path = pathOfSegment(partition, segment)
-    // No node can know of corruption before it has read the file.
+    // A corrupted file counts as present, because a node cannot know of corruption before it reads the file.
     const holders = disks.filter(
       ({ machine, contents }) => machine.corrupted.has(path) || contents.has(partition, segment, end),
     )

@@ -1,4 +1,7 @@
-/** A machine with an empty disk that asks the cluster for a node id, by production's code on both sides, as `tidelog start --join` does. */
+/**
+ * A machine with an empty disk that requests a node id from the cluster, as `tidelog start --join` does. Both sides run
+ * production code.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -16,22 +19,22 @@ const responseMsMax = 5_000
 
 export class Joiner {
   readonly files = new FileSystem()
-  /** There once it is durable. */
+  /** Null until the identity is durable. */
   identity: NodeIdentity | null = null
-  /** Why the cluster has refused it for good. */
+  /** The reason, if the cluster has permanently rejected this machine. */
   refusal: string | null = null
   /** Counts its disk operations, requests and responses: a fault may come after any of them. */
   steps = 0
   /** Every id that a node has granted it, also in responses that were lost. */
   readonly granted = new Set<NodeId>()
-  /** The node that it asked last. */
+  /** The node that received the last join request. */
   asked: number | null = null
   readonly #cluster: NodesCluster
   readonly #prng: Prng
   readonly #wanted: NodeId
   #life: { readonly disk: MemoryDisk; isOver: boolean } | null = null
 
-  /** `wanted`: its `--node-id`. */
+  /** `wanted` is the value of `--node-id`. */
   constructor(cluster: NodesCluster, wanted = anyNode) {
     this.#cluster = cluster
     this.#prng = cluster.prng.fork()
@@ -80,7 +83,7 @@ export class Joiner {
     if (!isStopped()) this.identity = identity
   }
 
-  /** The address of `--join` leads to any node, as that of a load balancer does. */
+  /** Sends the join request to a random node, as if the `--join` address were a load balancer. */
   async #ask(diskId: DiskId): Promise<ContactResponse> {
     const cluster = this.#cluster
     const travel = async () => {

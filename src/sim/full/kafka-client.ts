@@ -1,4 +1,7 @@
-/** Sends the requests of simulated clients to whole nodes. It finds leaders and coordinators, and looks for them again after an error. */
+/**
+ * Sends the requests of simulated clients to whole nodes. It discovers leaders and coordinators, and rediscovers them
+ * after an error.
+ */
 import type { Prng } from '../../base/prng.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
@@ -22,10 +25,12 @@ export const transactionKeys = 1
 /** Thrown when a request gets no response. */
 export const noAnswer = new Error('no answer')
 
-/** A node that is cut off closes the connections of a shared listener. */
+/**
+ * Whether the node closed the connection because it is partitioned from the cluster, as it does on a shared listener.
+ */
 export const isCutOff = (error: unknown): boolean => error instanceof ProtocolError && error.message.includes('cut off')
 
-/** Null if there was no response. The request may have been carried out. */
+/** Resolves to null if the request got no response. The request may still have been executed. */
 export function orNull<T>(request: Promise<T>): Promise<T | null> {
   return request.catch(error => {
     if (error !== noAnswer) throw error
@@ -36,7 +41,7 @@ export function orNull<T>(request: Promise<T>): Promise<T | null> {
 export class KafkaClient {
   readonly cluster: NodesCluster
   readonly #latency: Prng
-  /** Who answered for what, by the kind of key and the key, or by the partition. */
+  /** Cached coordinators (by key type and key) and leaders (by partition). */
   readonly #known = new Map<string, number>()
   #correlation = 0
 
@@ -61,7 +66,7 @@ export class KafkaClient {
     const name = `${keyType} ${key}`
     const known = this.#known.get(name) ?? (await this.#findCoordinator(keyType, key))
     this.#known.set(name, known)
-    // The next request looks for it again now and then, as after any error.
+    // Occasionally makes the next request rediscover the coordinator, as it would after an error.
     if (this.#latency.chance(0.2)) this.#known.delete(name)
     try {
       return await this.call(known, api, version, body)
@@ -117,7 +122,10 @@ export class KafkaClient {
     })
   }
 
-  /** A request and its response cross a network that loses either now and then; a node that ended does not respond. */
+  /**
+   * Sends a request to a node over a simulated network, which occasionally loses the response. A node that is down does
+   * not respond.
+   */
   visit<T>(node: number, what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T> {
     const { scheduler, machines } = this.cluster
     return new Promise((resolve, reject) => {
@@ -132,7 +140,8 @@ export class KafkaClient {
             scheduler.after(this.#latencyMs(), () => resolve(response))
           },
           error => {
-            // One that stops in order closes the connection.
+            // A node that is shutting down gracefully closes the connection, so only errors of a serving node are
+            // anomalies.
             if (isCutOff(error)) reject(noAnswer)
             else if (life.isServing) this.cluster.broken('request failed', `${what} at node ${node}: ${inFull(error)}`)
           },

@@ -1,6 +1,6 @@
 /**
- * Numbered records in topics with one, two and three replicas, for scenarios that lose data on purpose. It knows what was acknowledged at
- * which offset, so a scenario can say exactly which records must still be there.
+ * Produces numbered records to topics with one, two and three replicas, for scenarios that lose data on purpose. The
+ * ledger records what was acknowledged at which offset, so a scenario can state exactly which records must survive.
  */
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
@@ -77,8 +77,9 @@ export class Ledger {
   }
 
   /**
-   * Every partition takes a new record and can be read from its start to its end. No offset has another record than was acknowledged
-   * there, unless that one is lost; `whyKept` says of a record why it must not be.
+   * Checks that every partition accepts a new record and can be read from start to end. Each acknowledged record must
+   * be at its offset, unless its loss is allowed. `whyKept` returns the reason why a record must survive, or null if it
+   * may be lost.
    */
   async check(whyKept: (book: Book, entry: Entry) => string | null): Promise<void> {
     const cluster = this.#cluster

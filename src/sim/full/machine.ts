@@ -1,6 +1,7 @@
 /**
- * A machine with a whole node on it, most of the time: production's broker, engine, copies and journal, on a simulated disk. It lives from
- * a start to its end; what a later life has of it is what the disk kept.
+ * A simulated machine that runs a whole node: the production broker, engine, replicas and journal, on a simulated disk.
+ * Each incarnation of the node lasts from a start until the process ends. The next incarnation inherits only what the
+ * disk kept.
  */
 
 import { BrokerNode, type NodeOptions, openEngine } from '../../assembly/node.ts'
@@ -36,7 +37,7 @@ export interface MachineParts {
   readonly nodeId: NodeId
   readonly scheduler: Scheduler
   readonly prng: Prng
-  /** Of its disk, on a good day: 1 for one whose syncs take a millisecond or two. */
+  /** The baseline factor on disk latencies. At 1, a sync takes one or two milliseconds. */
   readonly slowness: number
   readonly links: Links
   readonly isStateless: boolean
@@ -47,24 +48,27 @@ export interface MachineParts {
   readonly settings: NodeSettings
   readonly configs: BrokerConfigs
   readonly onEvent: (event: BrokerEvent) => void
-  /** Something that must never be. */
+  /** Reports an anomaly. */
   readonly onBroken: (kind: string, text: string) => void
 }
 
-/** One life of a node. */
+/** One incarnation of a node: a single run of its process. */
 export interface Life {
-  /** Counts the lives of this machine. */
+  /** Numbers the incarnations on this machine, from 1. */
   readonly number: number
   readonly disk: MemoryDisk
-  /** Of all its clients. The broker keeps state for a connection, so no two lives share one. */
+  /**
+   * The connection that all clients of this incarnation share. The broker keeps per-connection state, so each
+   * incarnation has its own.
+   */
   readonly connection: ConnectionContext
   isOver: boolean
-  /** Both are there once it has opened what the disk holds. */
+  /** `engine` and `broker` are null until the node has opened its data directory. */
   engine: Engine | null
   broker: Broker | null
   /** Null for a standalone node. */
   known: KnownNodes | null
-  /** The cluster knows it, and clients are answered. */
+  /** Whether the node is registered with the cluster and serves clients. */
   isServing: boolean
 }
 
@@ -72,15 +76,15 @@ const firstAddressOf = (nodeId: NodeId) => ({ host: `node-${nodeId}`, port: 9093
 
 export class Machine {
   readonly nodeId: NodeId
-  /** Everything on the disk takes so many times as long as on a good day. */
+  /** An extra factor on all disk latencies, for simulating a slow disk. */
   slowness = 1
   /** By how much its wall clock is ahead. */
   skewMs = 0
   /** Its `--rack`, from the next start on. */
   rack = ''
-  /** Null for one of its own. */
+  /** The host name advertised to clients. If null, the node advertises its own name. */
   advertisedHost: string | null = null
-  /** What is at its `--journal-store`. A node that starts while this is null has no such flag. */
+  /** The volume mounted at its `--journal-store`. If this is null at a start, the node starts without that flag. */
   volume: SimulatedVolume | null = null
   /** Its `--accept-data-loss`, from the next start on. */
   acceptsDataLoss = false
@@ -88,23 +92,23 @@ export class Machine {
   role: NodeRole = 'both'
   /** Its inter-node address, from the next start on. */
   address: { readonly host: string; readonly port: number }
-  /** It starts with `--join` instead of `--peers`. */
+  /** Whether the node starts with `--join` instead of `--peers`. */
   hasJoined = false
-  /** It starts standalone, without `--peers`. */
+  /** Whether the node starts standalone, without `--peers`. */
   isAlone = false
-  /** As a stateless node without a directory, it restarts the cluster whatever the others do. */
+  /** If true, a stateless node without a data directory restarts the cluster, even if the other nodes are running. */
   guessesWrong = false
-  /** Files that the simulator has corrupted, until they are repaired. */
+  /** The paths of files that the simulator has corrupted and that are not yet repaired. */
   readonly corrupted = new Set<string>()
   /** What its nodes have logged about a missing majority, a recovery or a restore. */
   readonly warnings: string[] = []
-  /** Its disk is one that the cluster has given up. */
+  /** Whether the cluster has given up this machine's disk. A refused start is then expected. */
   mayBeRefused = false
   /** Why a start failed while `mayBeRefused`. */
   refusal: string | null = null
-  /** Else a report of corruption is a false one. */
+  /** Whether corruption is expected here. If not, a report of corruption is an anomaly. */
   mayReportDamage = false
-  /** Null before it has a disk. */
+  /** Null while the machine has no formatted disk. */
   diskId: DiskId | null = null
   formattedAtMs = Number.NEGATIVE_INFINITY
   readonly #parts: MachineParts
@@ -128,14 +132,14 @@ export class Machine {
     return this.#files
   }
 
-  /** While it is down: an empty disk, with the identity that a first start gives it. */
+  /** Installs an empty disk with the identity that a first start would write. The node must be down. */
   async format(identity: NodeIdentity): Promise<void> {
     await saveIdentity(this.#newDisk(), identity)
     this.diskId = identity.diskId
     this.formattedAtMs = this.#parts.scheduler.nowMs
   }
 
-  /** While it is down: the disk with which a joining node got this id. */
+  /** Installs the disk with which a joining node got this machine's node id. The node must be down. */
   adopt(files: FileSystem, { diskId }: NodeIdentity): void {
     this.#files = files
     this.corrupted.clear()
@@ -144,7 +148,7 @@ export class Machine {
     this.hasJoined = true
   }
 
-  /** While it is down: a disk that it had before. */
+  /** Reinstalls a disk that the machine had earlier. The node must be down. */
   async mount(files: FileSystem): Promise<void> {
     this.#files = files
     const identity = await loadIdentity(new MemoryDisk({ files, prng: this.#parts.prng.fork() }))
@@ -152,7 +156,7 @@ export class Machine {
     this.formattedAtMs = this.#parts.scheduler.nowMs
   }
 
-  /** While it is down: a backup on an empty disk, as `tidelog restore` leaves it. */
+  /** Restores a backup onto an empty disk, as `tidelog restore` does. The node must be down. */
   async restore(backup: ReadonlyMap<string, Buffer>): Promise<void> {
     const disk = this.#newDisk()
     for (const [path, bytes] of backup) {
@@ -164,7 +168,7 @@ export class Machine {
     await saveIdentity(disk, { ...((await loadIdentity(disk)) as NodeIdentity), ...ofOlderState })
   }
 
-  /** While it is down. */
+  /** Replaces the disk with an empty, unformatted one. The node must be down. */
   loseDisk(): void {
     this.#newDisk()
     this.diskId = null
@@ -177,7 +181,7 @@ export class Machine {
     return new MemoryDisk({ files: this.#files, prng: this.#parts.prng.fork() })
   }
 
-  /** `discard`: a stateless node starts again in the same process. */
+  /** Starts the node. `discard` is set when a stateless node restarts within the same process. */
   start(discard: Discard | null = null): void {
     if (this.#life !== null) return
     const { scheduler, onBroken } = this.#parts
@@ -210,17 +214,17 @@ export class Machine {
     })
   }
 
-  /** SIGKILL: what was written stays. */
+  /** Simulates SIGKILL: completed writes survive. */
   kill(): void {
     this.#end('killed', life => void life.disk.kill())
   }
 
-  /** What was not synced may be gone. */
+  /** Simulates a power loss: unsynced writes may be lost. */
   losePower(): void {
     this.#end('loses power', life => void life.disk.losePower())
   }
 
-  /** SIGTERM: hands over, and ends when everything is stored. */
+  /** Simulates SIGTERM: the node hands over its work, and exits once everything is stored. */
   async stop(): Promise<void> {
     const life = this.#life
     const node = this.#node
@@ -254,7 +258,8 @@ export class Machine {
     const note = (event: object) => scheduler.note('report', `node ${nodeId} ${JSON.stringify(event)}`, 0, 0)
     const onEvent = (event: BrokerEvent) => {
       note(event)
-      // A restored node may lack a replica; what names a file was found in that file.
+      // Only a report that names a file means corruption in that file. Other reports may come from a restored node that
+      // lacks a replica.
       const isOfFile = event.event === 'replica corrupt' && event.why.includes(`${topicsFolder}/`)
       if (isOfFile && !this.mayReportDamage) onBroken('false corruption', `node ${nodeId}: ${event.why}`)
       this.#parts.onEvent(event)

@@ -1,4 +1,4 @@
-/** What an operator does to a cluster, and what happens to its machines, each as the manual describes it. */
+/** Operator procedures and machine incidents for scenarios, each performed as the manual describes it. */
 
 import { isInternalTopic } from '../../config/topic-names.ts'
 import { startLimitMs } from './cluster.ts'
@@ -16,7 +16,10 @@ export async function takeDown(run: NodesRun, nodeId: number): Promise<void> {
   run.kill(nodeId)
 }
 
-/** Waits for "healthy" at the node that was worked on last, and in the same moment takes that at its word: the next node loses its disk. */
+/**
+ * Replaces the disks of `nodeIds` one by one. Each disk is destroyed the moment the health check reports "healthy",
+ * usually at the node whose disk was replaced last.
+ */
 export async function replaceDisks(run: NodesRun, nodeIds: readonly number[]): Promise<void> {
   const { prng } = run
   let asked = prng.pick(run.nodeIds)
@@ -39,7 +42,10 @@ export async function replaceDisks(run: NodesRun, nodeIds: readonly number[]): P
   for (const nodeId of nodeIds) run.machine(nodeId).slowness = 1
 }
 
-/** The standalone node becomes the first of a cluster, and its topics get three replicas. The internal topics get theirs without being asked. */
+/**
+ * Grows the standalone node into a cluster, and raises its topics to three replicas. The internal topics must get their
+ * replicas automatically.
+ */
 export async function grow(run: NodesRun): Promise<void> {
   await takeDown(run, 1)
   run.machine(1).isAlone = false
@@ -63,7 +69,7 @@ export async function grow(run: NodesRun): Promise<void> {
   await run.mustBeHealthy(engine.nodeId)
 }
 
-/** One node's clock is wrong by an hour for some seconds: from a jump while it runs, or from its start. */
+/** Skews one node's clock by an hour for some seconds, either by a jump while it runs or from its start. */
 export async function skewClock(run: NodesRun): Promise<void> {
   const { prng } = run
   const machine = run.machine(prng.pick(run.nodeIds))
@@ -79,7 +85,10 @@ export async function skewClock(run: NodesRun): Promise<void> {
   machine.skewMs = 0
 }
 
-/** One node's disk is full for some seconds. The others go on, and so does that node when there is free space again. */
+/**
+ * Fills one node's disk for some seconds. The other nodes must keep working, and that node must resume when it has free
+ * space again.
+ */
 export async function fillDisk(run: NodesRun): Promise<void> {
   const { prng } = run
   const { files, nodeId } = run.machine(prng.pick(run.nodeIds))

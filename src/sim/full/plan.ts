@@ -1,4 +1,4 @@
-/** What a seed draws for a run of whole nodes: how many nodes there are, their sizes and their timeouts. */
+/** The parameters that a seed draws for a whole-node run: the number of nodes, their size limits and their timeouts. */
 
 import type { NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -11,47 +11,50 @@ import type { NodeSettings } from '../../node/ports.ts'
 import { nodeSettings } from '../../node/settings.ts'
 import { commitPaceOf, drawTuning, type NodeTuning } from '../single/tuning.ts'
 
-/** What a scenario asks for. */
+/** The options that a scenario can set. */
 export interface Wishes {
-  /** There are transactional clients, too. */
+  /** Adds transactional clients. */
   readonly hasTransactions?: boolean
-  /** The nodes are in three racks, and so are consumers of the transactional topic. */
+  /** Spreads the nodes over three racks, and adds consumers of the transactional topic in each rack. */
   readonly hasRacks?: boolean
-  /** There are consumer groups, too. */
+  /** Adds consumer groups. */
   readonly hasGroups?: boolean
-  /** The nodes run with `--stateless`, and so have a store. */
+  /** The nodes run with `--stateless`, which implies an object store. */
   readonly isStateless?: boolean
-  /** The nodes are in three zones, and the listener of each has its zone. */
+  /** Spreads the nodes over three zones, and configures each node's listener with its zone. */
   readonly hasZones?: boolean
   /** All nodes advertise one address, and each request there may reach any of them. */
   readonly hasOneAddress?: boolean
-  /** Nothing fails, and the disks keep up: no transactional producer may get a retriable error. */
+  /** The scenario has no faults and fast disks, so no transactional producer may get a retriable error. */
   readonly isCalm?: boolean
-  /** There is a compacted topic, too. */
+  /** Adds a compacted topic. */
   readonly hasTable?: boolean
-  /** There is a topic that wants all nodes, too, and the journals are short. */
+  /** Adds a topic that needs all nodes to be in sync, and makes the journals small. */
   readonly hasStrict?: boolean
-  /** Transactions, compaction, retention, groups and rotating writers together, and every answer of the health check is judged. */
+  /**
+   * Combines transactions, compaction, retention, consumer groups and rotating writers, and verifies every "healthy"
+   * result of the health check.
+   */
   readonly hasEverything?: boolean
-  /** Few ticks, as with all features: for runs that wait for many seconds. */
+  /** Uses long tick intervals, as `hasEverything` does. For runs that wait for many seconds. */
   readonly isUnhurried?: boolean
-  /** The share of runs with an object store. Left out for none. */
+  /** The fraction of runs with an object store. Defaults to 0. */
   readonly storeShare?: number
-  /** The share of runs with five nodes instead of three. Left out for none. */
+  /** The fraction of runs with five nodes instead of three. Defaults to 0. */
   readonly fiveShare?: number
   /** Node 1 begins standalone, with one replica of each topic; the scenario starts the others. */
   readonly beginsAlone?: boolean
-  /** Whether a client may delete records of the main topic. Left out for yes. */
+  /** Whether a client may delete records of the main topic. Defaults to true. */
   readonly trims?: boolean
-  /** The role of each node that the cluster begins with, from node 1 on. Left out for three or five with both. */
+  /** The role of each initial node, starting with node 1. If omitted, there are three or five nodes with both roles. */
   readonly roles?: (prng: Prng) => readonly NodeRole[]
-  /** In place of what is drawn. */
+  /** Overrides the tuning that the seed draws. */
   readonly tuning?: (prng: Prng) => Partial<NodeTuning>
   /** Broker configs of all nodes. */
   readonly configs?: Readonly<Record<string, string>>
-  /** The coordinators rewrite their logs after a few kilobytes, as `tuning` says. */
+  /** Makes the coordinators rewrite their logs after a few kilobytes, at the thresholds in `tuning`. */
   readonly rewritesSoon?: boolean
-  /** Left out to draw one. */
+  /** If omitted, the seed draws the timeout. */
   readonly transactionTimeoutMs?: number
 }
 
@@ -59,12 +62,12 @@ export interface Plan {
   readonly wishes: Wishes
   readonly nodeIds: readonly NodeId[]
   readonly roles: readonly NodeRole[] | null
-  /** Of the main topic. */
+  /** The partition count of the main topic. */
   readonly partitions: number
   readonly settings: NodeSettings
   readonly tuning: NodeTuning
   readonly scrub: ScrubSettings | null
-  /** Of the disks, on a good day. */
+  /** The baseline factor on disk latencies. */
   readonly slowness: number
   readonly hasStore: boolean
 }
@@ -95,14 +98,14 @@ export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
       ...(hasStore ? { archive: drawArchive(prng) } : {}),
       ...wishes.tuning?.(prng),
     },
-    // Short journals are written more than once: the slowest disks would not get through with what comes.
+    // Small journals cause data to be written more than once, so the slowest disks could not keep up with the load.
     slowness: prng.pick(hasStrict || hasEverything || isCalm ? [1, 1, 2, 5] : [1, 1, 5, 20]),
     hasStore,
     scrub: hasEverything ? { bytesPerSecond: 1 << 30, intervalMs: 4000 } : null,
   }
 }
 
-/** As in production, or with the waits of a cluster in which failures are noticed soon. */
+/** Draws either the production settings, or short timeouts that detect failures quickly. */
 function drawSettings(prng: Prng): NodeSettings {
   if (prng.chance(0.3)) return nodeSettings
   return {
@@ -114,12 +117,16 @@ function drawSettings(prng: Prng): NodeSettings {
   }
 }
 
-/** Idle ticks are most of what a long run costs, so there are few of them. Writers rotate often, and repairs may be slow. */
+/**
+ * Settings with long tick intervals, because idle ticks dominate the cost of a long run. Writers rotate often, and
+ * repairs may be slow.
+ */
 function drawUnhurriedSettings(prng: Prng): NodeSettings {
   return {
     ...nodeSettings,
     tickMs: 25,
-    // A repair reads only when the log cache has room for a whole message, and the cache is far smaller here than it can be set.
+    // A repair reads only when the log cache has capacity for a whole message, and the cache here is far smaller than
+    // production allows.
     chain: { ...nodeSettings.chain, appendBytesMax: 1 << 15 },
     liveness: { ...defaultLivenessSettings, sessionMs: prng.pick([600, defaultLivenessSettings.sessionMs]) },
     controller: {
@@ -153,7 +160,7 @@ function drawArchive(prng: Prng): ArchiveSettings {
   }
 }
 
-/** With all features there is enough to do without the smallest files and runs. */
+/** Avoids the smallest files and flush sizes, because a run with all features has enough work already. */
 function fewerCalls(prng: Prng): Partial<NodeTuning> {
   return {
     ...{ journalFileBytes: 65_536, journalFirstFileBytes: 65_536, groupBytesMax: 8 << 20, markDelayMs: 50 },
@@ -163,13 +170,19 @@ function fewerCalls(prng: Prng): Partial<NodeTuning> {
   }
 }
 
-/** Full after some seconds, were nothing let go. The flusher keeps up, however slow the disk is. */
+/**
+ * A journal that would fill up within seconds if no space were released. The flusher keeps up, however slow the disk
+ * is.
+ */
 const shortJournal = {
   ...{ journalFileBytes: 16_384, journalFirstFileBytes: 16_384, journalBytes: 8 * 16_384 },
   ...{ flushRunBytes: 4096, flushRunBytesMax: 1 << 20 },
 }
 
-/** Room enough that a journal that is full is no fault of its own here. Half of the runs of each scenario write what they can once. */
+/**
+ * Makes the journal large enough that a full journal does not become an extra fault. Half of each scenario's runs set
+ * `clusterWritesOnce`, so that batches bypass the journal where they can.
+ */
 function sizesOf(drawn: NodeTuning, seed: number): NodeTuning {
   const clusterWritesOnce = Math.floor(seed / 4) % 2 === 1
   return {
@@ -178,7 +191,8 @@ function sizesOf(drawn: NodeTuning, seed: number): NodeTuning {
     cacheBytes: Math.max(drawn.cacheBytes, 1 << 18),
     clusterWritesOnce,
     commitPace: commitPaceOf(seed),
-    // Batches are short here, and what goes straight to files is to be cut off now and then: nearly all that there is, or the longer ones.
+    // Batches are small here, so the threshold is low: nearly all batches, or the longer ones, go straight to segment
+    // files. Some of them should then get truncated.
     straightBytesMin: clusterWritesOnce && drawn.straightBytesMin === 0 ? 400 : Math.min(drawn.straightBytesMin, 128),
   }
 }

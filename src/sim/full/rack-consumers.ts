@@ -1,6 +1,7 @@
 /**
- * Consumers with `client.rack`, which go where `PreferredReadReplica` sends them. Like franz-go, they leave a follower after an error
- * only if the leader has changed. In the end each must have reached the end of its partition, and have seen what the leader serves.
+ * Consumers with `client.rack`, which follow `PreferredReadReplica`. Like franz-go, they leave a follower after an
+ * error only if the leader has changed. Each must finally reach the end of its partition, and have seen the same
+ * records that the leader serves.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -32,7 +33,7 @@ export interface Subscription {
 
 export class RackConsumer {
   readonly subscription: Subscription
-  /** By offset. */
+  /** The record values seen so far, by offset. */
   readonly seen = new Map<number, string>()
   position = 0
   readonly #cluster: NodesCluster
@@ -99,7 +100,7 @@ export class RackConsumer {
     this.#leaderEpoch = known.leaderEpoch
   }
 
-  /** Null without a response. */
+  /** Returns null if there is no response. */
   async #fetch(node: number) {
     const cluster = this.#cluster
     await cluster.sleep(this.#prng.float())

@@ -11,7 +11,10 @@ export class RackReading implements Feature {
   readonly #cluster: NodesCluster
   readonly #oracle: TransactionOracle
   readonly #consumers: RackConsumer[] = []
-  /** Those that read old segments again, so that they come upon replicas which a fault has left incomplete. */
+  /**
+   * Whether consumers occasionally rewind. Rereading old segments exposes them to replicas that a fault has left
+   * incomplete.
+   */
   #rewinds = true
   #isStopping = false
 
@@ -26,7 +29,7 @@ export class RackReading implements Feature {
       for (const isCommitted of [false, true]) this.#consumers.push(this.#start(rack, isCommitted))
   }
 
-  /** After the transactions have ended. */
+  /** Must be called after the transactions have ended. */
   async finish(): Promise<void> {
     const cluster = this.#cluster
     this.#rewinds = false

@@ -1,7 +1,7 @@
 /**
- * Every node is backed up at another moment, all disks are lost, and each node gets its backup (`tidelog restore --all-nodes`). All
- * nodes must run again, with everything that was acknowledged before the first backup. Only the main topic's clients go on between the
- * backups: their oracle can be told what may be lost.
+ * Backs up every node at a different moment, destroys all disks, and restores each node from its backup (`tidelog
+ * restore --all-nodes`). All nodes must run again, with everything that was acknowledged before the first backup. Only
+ * the main topic's clients keep running between the backups, because only their oracle can be told what may be lost.
  */
 import type { Backups } from '../../backup/backups.ts'
 import { leastLeaderEpoch } from '../../cluster/lives.ts'
@@ -11,7 +11,7 @@ import { type NodesRun, topicName } from './run.ts'
 
 type Backup = ReadonlyMap<string, Buffer>
 
-/** The markers of the last transactions are written. */
+/** Time for the markers of the last transactions to be written. */
 const settleMs = 500
 
 export async function restoreFromBackups(run: NodesRun): Promise<void> {
@@ -34,7 +34,7 @@ export async function restoreFromBackups(run: NodesRun): Promise<void> {
     await run.pass(prng.pick([50, 1000, 2500]) * prng.float())
   }
   for (const nodeId of run.nodeIds) run.kill(nodeId)
-  // The last responses arrive.
+  // Lets the last responses arrive.
   await run.pass(100)
   const belowLeaderEpoch = leastLeaderEpoch(0, scheduler.wallMs)
   for (const [partition, from] of safe.entries()) {
@@ -56,14 +56,16 @@ export async function restoreFromBackups(run: NodesRun): Promise<void> {
   run.isPaused = false
 }
 
-/** The others have stopped waiting for the last node, whose backup may be the newest, and have gone on without it. */
+/**
+ * Delays the last node until the others have stopped waiting for it and run without it. Its backup may be the newest.
+ */
 async function startLate(run: NodesRun): Promise<void> {
   run.count('restored nodes that start late')
   await run.until(() => run.engines.length === run.nodeIds.length - 1, startLimitMs)
   await run.pass(1000 * run.prng.float())
 }
 
-/** The files; or why not. */
+/** Returns the backup's files, or the reason why the node refused the backup. */
 export async function takeBackup(backups: Backups): Promise<Backup | string> {
   const moment = await backups.begin()
   if ('refusal' in moment) return moment.refusal

@@ -1,4 +1,7 @@
-/** A topic whose records expire within the run: none is deleted while it is young by true time, and old ones are deleted in the end. */
+/**
+ * A topic whose records expire during the run. No record may be deleted before it has expired by true time, and expired
+ * records must be deleted eventually.
+ */
 import type { Feature, NodesCluster } from './cluster.ts'
 import { KafkaDoor, notIdempotent } from './door.ts'
 import { drawTopicConfigs } from './topics.ts'
@@ -11,7 +14,7 @@ const deletedLimitMs = 30_000
 export class Retention implements Feature {
   readonly #cluster: NodesCluster
   readonly #door: KafkaDoor
-  /** Acknowledged and not seen deleted. A record's timestamp is no earlier than `sentMs`. */
+  /** Acknowledged records that have not yet been seen deleted. A record's timestamp is no earlier than `sentMs`. */
   #kept: { readonly offset: number; readonly sentMs: number }[] = []
   #serial = 0
   #isStopping = false
@@ -32,7 +35,7 @@ export class Retention implements Feature {
     this.#isStopping = true
     const isOverdue = () => {
       const [oldest] = this.#record?.chain.filter(({ end }) => end !== null && end > this.#start) ?? []
-      // Unacknowledged records may be younger than all that are known, so the segment's own newest timestamp counts.
+      // Uses the segment's own maximum timestamp, because unacknowledged records may be newer than all in `#kept`.
       return oldest !== undefined && oldest.maxTimestamp + 2 * retentionMs < cluster.scheduler.wallMs
     }
     if (!(await cluster.poll(() => !isOverdue(), 100, deletedLimitMs)) && !cluster.isBroken) {

@@ -27,13 +27,16 @@ export class Rival implements Disposable {
     for (const machine of this.machines) machine.start()
   }
 
-  /** Its requests to the store hang. `isParted`: its nodes also lose each other, and so wake up without a controller. */
+  /**
+   * Makes the rival's object store requests hang. With `isParted`, its nodes are also partitioned from each other, and
+   * so resume without a controller.
+   */
   freeze(isParted: boolean): void {
     this.#frozen = Promise.withResolvers()
     if (isParted) this.#links.part(this.machines.map(({ nodeId }) => [nodeId]))
   }
 
-  /** `reconnect` may come before or after it. */
+  /** Lets the hanging requests continue. `reconnect` may be called before or after this. */
   wake(): void {
     this.#frozen?.resolve()
     this.#frozen = null

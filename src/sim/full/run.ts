@@ -1,6 +1,7 @@
 /**
- * One run of whole nodes: a cluster of them under load and faults for a while, then everything is healed and must work again in time, then
- * everything is read and held against what the clients were told, by the oracle of the cluster simulation.
+ * One run of the whole-node simulator. First it applies load and faults. Then it heals all faults, and the cluster must
+ * recover within a time limit. Finally it reads everything, and the cluster simulation's oracle compares that with the
+ * responses the clients received.
  */
 
 import { isQuorumComplete } from '../../engine/quorum.ts'
@@ -25,11 +26,14 @@ import { Transactions } from './transactions.ts'
 
 export interface NodesScenario extends Wishes {
   readonly name: string
-  /** What it shows, in a sentence. */
+  /** What the scenario demonstrates, in one sentence. */
   readonly title: string
-  /** It loses data on purpose, so it brings clients and checks of its own instead of the main topic's. */
+  /**
+   * Whether the scenario brings its own clients and checks instead of the main topic's, for example because it loses
+   * data on purpose.
+   */
   readonly hasOwnClients?: boolean
-  /** The faults, over some virtual seconds. */
+  /** Injects the scenario's faults, over some virtual seconds. */
   readonly run: (run: NodesRun) => Promise<void>
 }
 
@@ -37,9 +41,9 @@ export const topicName = 'orders'
 const healedLimitMs = 30_000
 const quietLimitMs = 60_000
 const readLimitMs = 120_000
-/** After the last request: what clients gave up is still carried out. */
+/** The wait after the last request, because requests that clients abandoned may still be executed. */
 const restMs = 3_000
-/** What the command line waits for a response. */
+/** How long the command line waits for a response. */
 const healthMs = 2_000
 const storeWatchMs = 250
 
@@ -49,7 +53,7 @@ export class NodesRun extends NodesCluster {
   readonly #oracle = new Oracle({ copiesMin: 1 })
   readonly history = new History(event => this.#take(event))
   readonly #door = new KafkaDoor(this, topicName, this.partitions)
-  /** How many events of each type there were. */
+  /** The number of history events of each type so far. */
   readonly #newest = new Map<HistoryEvent['type'], number>()
   readonly #features: readonly Feature[]
   #clients: Clients | null = null
@@ -68,7 +72,10 @@ export class NodesRun extends NodesCluster {
     this.startListeners.push(node => this.history.note({ type: 'restarted', atMs: this.scheduler.nowMs, node }))
   }
 
-  /** The next time that a client sends, or hears of an acknowledgement: what is wrong for a millisecond shows then. */
+  /**
+   * Waits for the next send or acknowledgement of a client. A fault at that moment exposes bugs whose window is only a
+   * millisecond.
+   */
   async next(type: 'send' | 'acknowledged', limitMs: number): Promise<void> {
     const before = this.#newest.get(type)
     await this.until(() => this.#newest.get(type) !== before, limitMs)
@@ -114,7 +121,7 @@ export class NodesRun extends NodesCluster {
 
   #watchStore(): void {
     const { bucket, scheduler } = this
-    // That oracle follows one history of the metadata.
+    // `ArchiveOracle` assumes a single history of the metadata, so it does not run with stateless nodes.
     if (bucket === null || this.plan.wishes.isStateless === true) return
     const newest = () => this.metadata
     const oracle = new ArchiveOracle({
@@ -130,7 +137,7 @@ export class NodesRun extends NodesCluster {
     oracle.watch(storeWatchMs)
   }
 
-  /** Every partition takes something within that time, of whatever is amiss. */
+  /** Asserts that every partition acknowledges a write within `limitMs`, whatever faults are active. */
   async mustTake(limitMs: number): Promise<void> {
     const clients = this.#clients
     if (this.isBroken || clients === null) return
@@ -152,7 +159,7 @@ export class NodesRun extends NodesCluster {
     }
   }
 
-  /** Heals everything, and holds the cluster to its promises. */
+  /** Heals all faults, and then checks the cluster's guarantees. */
   async finish(): Promise<void> {
     const clients = this.#clients
     if (this.isBroken || clients === null) return
@@ -185,7 +192,10 @@ export class NodesRun extends NodesCluster {
     for (const [name, count] of Object.entries(clients.tallies)) this.counts.set(`clients: ${name}`, count)
   }
 
-  /** Slow disks have some work left when nobody waits for it any more. Nodes without a replica do not know. */
+  /**
+   * Whether all replicas of the main topic have committed everything. Slow disks may still have work that no client
+   * waits for. Nodes without a replica are skipped, because they do not know the offsets.
+   */
   get #isCommitted(): boolean {
     return [...Array(this.partitions).keys()].every(index => {
       const ends = this.engines.flatMap(engine => {
@@ -197,7 +207,7 @@ export class NodesRun extends NodesCluster {
     })
   }
 
-  /** What the nodes know of the partitions, for people. */
+  /** Each node's view of the partitions, as readable text. */
   get state(): string {
     return [...this.machines]
       .map(([nodeId, { life }]) => {
@@ -215,7 +225,7 @@ export class NodesRun extends NodesCluster {
 
   #take(event: HistoryEvent): void {
     this.#newest.set(event.type, (this.#newest.get(event.type) ?? 0) + 1)
-    // At most one replica of a segment is corrupt at a time.
+    // At most one replica of a segment is corrupt at a time, so a reader must never get this error.
     if (event.type === 'read' && !event.answer.ok && event.answer.error === 'CORRUPT_MESSAGE') {
       this.broken('corruption shown', `a reader of ${topicName} gets CORRUPT_MESSAGE`)
     }

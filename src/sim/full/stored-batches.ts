@@ -1,4 +1,7 @@
-/** Which records are really on a simulated disk or in the simulated store: read from the bytes, without asking a node. */
+/**
+ * Determines which records are really on a simulated disk or in the simulated object store. It reads the bytes instead
+ * of asking a node.
+ */
 
 import { crc32c } from '../../base/crc32c.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
@@ -20,7 +23,7 @@ import type { SimulatedBucket } from '../fakes/object-store.ts'
 /** Offsets `[base, end)`. */
 type Range = readonly [number, number]
 
-/** The batches at the beginning of some bytes, up to the first that is cut off or has a wrong checksum. */
+/** The intact batches at the start of a buffer, up to the first that is truncated or has a wrong checksum. */
 interface Intact {
   readonly bytes: number
   readonly end: number
@@ -45,10 +48,13 @@ export const pathOfSegment = ({ topicId, index }: PartitionId, segment: Segment)
 
 const contentOf = (file: FileNode): Buffer => file.bytes.subarray(0, file.size)
 
-/** Files that were found whole. Only the simulator's own corruption changes such a file, and it is not asked about those. */
+/**
+ * Files that were already verified as complete. Only corruption injected by the simulator changes such a file, and
+ * callers do not ask about corrupted files.
+ */
 const wholeFiles = new WeakSet<FileNode>()
 
-/** One disk at one moment. */
+/** The contents of one disk at one moment. */
 export class DiskContents {
   readonly #files: FileSystem
   #journal: ReadonlyMap<number, readonly Range[]> | null = null
@@ -63,7 +69,7 @@ export class DiskContents {
     const file = this.#files.exists(path) ? this.#files.file(path) : null
     if (file !== null && wholeFiles.has(file) && file.size === segment.bytes) return true
     const intact = intactPrefix(file === null ? Buffer.alloc(0) : contentOf(file), segment.base)
-    // Compaction leaves gaps, also at the end: a sealed segment is measured in bytes.
+    // Compaction leaves offset gaps, even at the end, so a sealed segment's completeness is measured in bytes.
     if (file !== null && segment.end !== null && intact.bytes === segment.bytes) {
       wholeFiles.add(file)
       return true
@@ -76,7 +82,10 @@ export class DiskContents {
   }
 }
 
-/** By segment id, in the order of their offsets; without those of replicas that were dropped. */
+/**
+ * The offset ranges of the batches in the journal, by segment id and sorted by offset. Batches of dropped replicas are
+ * left out.
+ */
 function journalBatches(files: FileSystem): ReadonlyMap<number, readonly Range[]> {
   const journal = files.walk('journal').flatMap(path => {
     const bytes = contentOf(files.file(path))

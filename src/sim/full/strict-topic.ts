@@ -1,6 +1,7 @@
 /**
- * A topic that is written only while all nodes are there. When one goes, the others have batches of it that nobody may commit or cut off until
- * it is back. Nobody reads them here: what matters is that all else goes on.
+ * A topic with `min.insync.replicas=3`, which is writable only while all nodes are up. When a node fails, the others
+ * hold batches that can be neither committed nor truncated until it returns. The topic is never read: the point is that
+ * everything else keeps working.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
 import { KafkaDoor, notIdempotent } from './door.ts'
@@ -18,7 +19,7 @@ export function strictTopic(cluster: NodesCluster): Feature {
   }
 }
 
-/** Sends batches, also such as only their leader has to have, for as long as the run goes on, and does not wait for answers. */
+/** Sends batches with acks=all or acks=1 until the run ends, without waiting for responses. */
 function writeStrictly(door: KafkaDoor): void {
   let serial = 0
   const send = () => {

@@ -1,6 +1,6 @@
 /**
- * A compacted topic on whole nodes, under the clients and the oracle of `sim/single/compaction-oracle.ts`. When all is well again compaction has to
- * come to its end everywhere.
+ * A compacted topic on whole nodes, with the clients and the oracle of `sim/single/compaction-oracle.ts`. After the
+ * faults have ended, compaction must finish on every node.
  */
 import {
   CompactionOracle,
@@ -12,11 +12,11 @@ import { inFull } from '../single/world.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
 
 const topic = 'table'
-/** What a client waits for an answer, and for somebody to lead. */
+/** How long a client waits for a response, or for the partition to have a leader. */
 const answerMs = 4_000
 const againMs = 20
 const readLimitMs = 120_000
-/** A round that met a full disk or a lost node is tried again after a while. */
+/** A long time limit, because a compaction round that hit a full disk or a lost node is retried only after a delay. */
 const compactLimitMs = 90_000
 
 export class Table implements Feature {
@@ -40,7 +40,7 @@ export class Table implements Feature {
     this.#configs = {
       'cleanup.policy': 'compact',
       'min.cleanable.dirty.ratio': '0',
-      // Then the newest sealed segment is compacted too.
+      // With this config, the newest sealed segment is compacted too.
       ...(plan.keys === 4 ? { 'max.compaction.lag.ms': '300' } : {}),
       'delete.retention.ms': String(plan.deleteRetentionMs),
       'segment.bytes': String(prng.pick(hasEverything ? [700, 1500] : [1500, 10_000])),
@@ -58,7 +58,7 @@ export class Table implements Feature {
     this.#clients.push(this.#oracle.write(prng.fork()), this.#oracle.read(prng.fork()))
   }
 
-  /** Nobody writes any more, and what is sealed gets compacted. */
+  /** Stops the clients, and checks that the sealed segments get compacted. */
   async finish(): Promise<void> {
     const cluster = this.#cluster
     this.#oracle.isStopping = true
@@ -79,7 +79,7 @@ export class Table implements Feature {
     }
   }
 
-  /** On every node the chain has nothing that is due. */
+  /** Whether, on every node, all sealed segments but the newest are compacted. */
   #isCompact(): boolean {
     const chains = this.#chains()
     return chains.every(chain => {

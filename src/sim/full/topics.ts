@@ -4,7 +4,10 @@ import type { NodesCluster } from './cluster.ts'
 /** Longer than any run, and shorter than the hour by which a clock may be wrong. */
 const halfAnHourMs = 1_800_000
 
-/** Short segments, writers that mostly rotate, and records that go to the store where there is one. */
+/**
+ * Draws configs with short segments, mostly rotating writers, and usually tiered storage if the run has an object
+ * store.
+ */
 export function drawTopicConfigs({ prng, plan }: NodesCluster): Record<string, string> {
   const isTiered = plan.hasStore && prng.chance(0.8)
   return {

@@ -1,6 +1,6 @@
 /**
- * Transactional clients at a cluster of whole nodes (`../transactions/`): they speak Kafka's protocol, find the leaders and coordinators
- * they need, and look for them anew when somebody else answers for these, or nobody.
+ * Runs the transactional clients of `../transactions/` against whole nodes. They speak Kafka's protocol and discover
+ * leaders and coordinators, and rediscover them after an error or a timeout.
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
@@ -46,7 +46,7 @@ export class Transactions implements Feature {
       if (event.event !== 'hanging transaction') return
       cluster.broken('sound transaction ended', `by node ${nodeId} in ${event.topic}, though nothing was lost`)
     })
-    // No transaction is older than the run.
+    // No transaction is older than the run, so none may time out before the run has lasted `timeoutMs`.
     cluster.eventListeners.push((nodeId, event) => {
       if (event.event !== 'transaction' || event.news.of !== 'timed out' || ground.nowMs >= timeoutMs) return
       const what = `node ${nodeId} aborts a transaction of ${event.transactionalId} long before its ${timeoutMs} ms are over`
@@ -68,7 +68,7 @@ export class Transactions implements Feature {
     startClients(this.#workload, client => cluster.spawn(client))
   }
 
-  /** What transactions have left is looked at as a whole. */
+  /** Stops the clients, and verifies the combined results of all transactions. */
   async finish(): Promise<void> {
     const cluster = this.#cluster
     const all = this.#workload
@@ -163,7 +163,7 @@ export class KafkaServer implements Server {
     return this.#checked(`${topic}-${partition}`, error)
   }
 
-  /** A calm cluster gives a producer no reason to retry within a transaction. */
+  /** Without faults, a producer must get no retriable error within a transaction. */
   #checked(what: string, error: KafkaErrorName): KafkaErrorName {
     const { cluster } = this.#client
     if (retriable.has(error) && cluster.plan.wishes.isCalm === true)

@@ -1,6 +1,7 @@
 /**
- * What sockets add to a simulated cluster: the signs of life on three connections between each two nodes, and the comparison of clocks.
- * Both run the production code. It counts every frame, and tells a node when it has given up a peer.
+ * Adds the background traffic of real connections to a simulated cluster: keep-alives on the three connections between
+ * each pair of nodes, and clock comparisons. Both run the production code. The class counts every frame, and notifies a
+ * node when a peer has timed out.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -21,16 +22,16 @@ interface End {
 }
 
 export class Connections {
-  /** Frames, by their sender. */
+  /** The number of frames sent, by node. */
   readonly sent = new Map<number, number>()
-  /** When a node gave up a peer, by `node>peer`. */
+  /** When a node timed out a peer, keyed by `node>peer`. */
   readonly givenUpMs = new Map<string, number>()
   readonly #cluster: Cluster
-  /** By node and peer, in the order of `channels`. */
+  /** The connection ends by node and peer, in the order of `channels`. */
   readonly #ends = new Map<number, Map<number, readonly End[]>>()
   readonly #clocks = new Map<number, ClusterClock>()
 
-  /** Between the nodes that run now. */
+  /** Connects all nodes that are running now. */
   constructor(cluster: Cluster) {
     this.#cluster = cluster
     const nodeIds = cluster.live.map(({ host }) => host.nodeId)
@@ -78,7 +79,7 @@ export class Connections {
     }
   }
 
-  /** Whether it arrives. */
+  /** Counts one frame, and returns whether it arrives. */
   #carry(from: number, to: number, channel: number, use: FrameUse): boolean {
     const { nowMs, network } = this.#cluster
     const near = this.#ends.get(from)?.get(to)?.[channel]

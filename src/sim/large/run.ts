@@ -1,6 +1,7 @@
 /**
- * A cluster of many nodes and partitions with the production settings. It forms, takes a write in every partition, is idle, has a link die
- * while it is idle, and loses its controller. The witness of `../cores/` checks every step.
+ * Simulates a cluster of many nodes and partitions with the production settings. The cluster forms, accepts a write in
+ * every partition, idles, loses a link while idle, and loses its controller. The witness of `../cores/` checks every
+ * step.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
@@ -12,21 +13,21 @@ import { Connections } from './connections.ts'
 
 export interface LargeOptions {
   readonly seed: number
-  /** Six at least, so that there is a learner. */
+  /** At least six, so that there is a learner. */
   readonly nodes: number
   readonly partitions: number
   readonly onPhase?: (name: string) => void
 }
 
-/** Times are simulated. */
+/** The measurements of a run, in simulated time. */
 export interface LargeFigures {
   readonly formedMs: number
-  /** Frames that an idle node sends in a second; of the learners the one that sends most. */
+  /** Frames per second sent by the busiest learner of an idle cluster. */
   readonly learnerFrames: number
   readonly leaderFrames: number
-  /** From the death of an idle link until both ends have given it up. */
+  /** The time from the failure of an idle link until both ends have detected it. */
   readonly deadLinkMs: number
-  /** From the kill of the controller until every partition has acknowledged a write. */
+  /** The time from the kill of the controller until every partition has acknowledged a write. */
   readonly failoverMs: number
 }
 
@@ -34,7 +35,7 @@ const limitMs = 60_000
 const idleForMs = 10_000
 const { aliveMs, idleMs, silentMsMax } = keepAliveTiming
 
-/** Throws at the first thing that is not as it must be. */
+/** Runs the simulation. Throws at the first violation. */
 export function runLarge(options: LargeOptions): LargeFigures {
   return new LargeRun(options).run()
 }
@@ -84,7 +85,7 @@ class LargeRun {
     return cluster.nowMs
   }
 
-  /** Like a producer that asks again every half second. Returns how long it took. */
+  /** Writes to every partition, like a producer that retries every half second. Returns how long it took. */
   #writeEverywhere(phase: string): number {
     const cluster = this.#cluster
     const beganMs = cluster.nowMs

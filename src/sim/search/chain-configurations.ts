@@ -1,7 +1,7 @@
 /**
- * What is searched of the chain's core, in parts that come to an end. The first has everything that the protocol's danger is
- * made of, with the network's and the journals' lateness where it matters most; each of the others takes one thing further
- * and leaves another out.
+ * The configurations for the exhaustive search of the chain core, each small enough to finish. The first combines all
+ * of the protocol's main hazards, with network and journal delays where they matter most. Each of the others explores
+ * one aspect further and omits another.
  */
 import type { ChainMessage } from '../../chain/messages.ts'
 import type { Budgets } from './chain-promises.ts'
@@ -14,30 +14,36 @@ export interface ChainConfiguration {
   readonly flush: 'sync' | 'relaxed'
   /** Nodes that may be ordered to recover. */
   readonly recoverers: readonly number[]
-  /** Nodes that have no copy of the first segment and may be taken for one by a recoverer. */
+  /** Nodes without a replica of the first segment, which a recoverer may use as a replacement replica. */
   readonly spares: readonly number[]
-  /** A node that starts again goes on in what it has the only copy of. */
+  /** Whether a restarted node continues writing a segment of which it has the only replica. */
   readonly resumes: boolean
   /** Nodes that clients send records to. */
   readonly producersAt: readonly number[]
-  /** So many records come before anything else happens. */
+  /** The number of records that are produced before anything else happens. */
   readonly produced: number
   readonly budgets: Budgets
-  /** Answers that only hurry things, and are lost here. */
+  /** Message types that are never delivered. These responses only speed things up. */
   readonly lost: readonly ChainMessage['type'][]
-  /** Commit offsets are told by messages of their own too, not only with the next append. */
+  /** Whether commit offsets are also sent in separate messages, not only with the next append. */
   readonly publishes: boolean
-  /** Where a roll puts the next segment; fewer nodes than before: a replica is given up. */
+  /** The nodes on which a roll places the next segment. With fewer nodes than before, the roll drops a replica. */
   readonly rollsTo: readonly number[]
-  /** A planned roll waits until all is committed, however long that takes; else it freezes where the commit offset is. */
+  /**
+   * Whether a planned roll waits until everything is committed, however long that takes. Otherwise it freezes the
+   * segment at the commit offset.
+   */
   readonly drains: boolean
-  /** Where these may be late, or never come; elsewhere they come at once. */
+  /**
+   * For each kind of event, the nodes at which it may be delayed or never happen. At other nodes it happens
+   * immediately.
+   */
   readonly late: {
-    /** Completions of the journal. */
+    /** Completions of journal syncs. */
     readonly syncs: readonly number[]
-    /** News of the record. */
+    /** Updates of the partition's metadata record. */
     readonly news: readonly number[]
-    /** Outcomes of proposals; decisions are late everywhere, but for the beginning of a recovery. */
+    /** Outcomes of proposals. The decisions themselves may be delayed at every node, except for `beginRecovery`. */
     readonly outcomes: readonly number[]
   }
 }
@@ -215,7 +221,7 @@ export const chainConfigurations: readonly ChainConfiguration[] = [
   },
 ]
 
-/** Those that take a few seconds at most. */
+/** The configurations that CI runs. Each takes a few seconds at most. */
 export const chainModelsInCi: readonly string[] = [
   'chain-zombie',
   'chain-recoverers',
@@ -228,7 +234,7 @@ export const chainModelsInCi: readonly string[] = [
   'chain-two-nodes',
 ]
 
-/** What a configuration bounds and leaves out, for people. */
+/** Describes a configuration's bounds and omissions in readable text. */
 export function limitsOf(configuration: ChainConfiguration): readonly string[] {
   const { budgets, recoverers, spares, producersAt, produced, lost, publishes, drains, late, nodes } = configuration
   const { batches, rolls, recoveries, unknowns, crashes, wipes, coolings } = budgets

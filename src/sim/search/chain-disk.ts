@@ -1,6 +1,6 @@
 /**
- * A node's disk as the search of the chain has it: the segments that are durable, and the writes behind them that are not yet.
- * Plain values that are replaced and never changed, so that thousands of states share them.
+ * A node's disk in the chain search: the durable segments, and the pending writes on top of them. All values are
+ * immutable, so that thousands of states can share them.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -20,7 +20,7 @@ export interface HeldSegment {
   readonly batches: readonly Batch[]
   readonly sealedEnd: Offset | null
   readonly producersAtBase: readonly ProducerState[] | null
-  /** A crash may have taken what was acknowledged (flush: relaxed). */
+  /** Whether a crash may have lost acknowledged batches (flush: relaxed). */
   readonly isDirty: boolean
 }
 
@@ -30,11 +30,14 @@ export interface PendingWrite {
 }
 
 export interface ChainDisk {
-  /** What the core was told is durable, ordered by segment. */
+  /** The state that was reported to the core as durable, ordered by segment. */
   readonly durable: readonly HeldSegment[]
-  /** What survives a crash, where that is less (flush: relaxed): what was written before the latest fence. Null: all of it. */
+  /**
+   * With flush: relaxed, the state that is sure to survive a crash: everything written up to the latest fence. Null if
+   * all of `durable` survives.
+   */
   readonly safe: readonly HeldSegment[] | null
-  /** In the order of the journal: durable one after another, and lost from some point on in a crash. */
+  /** Unsynced writes in journal order. They become durable in that order, and a crash loses a suffix of them. */
   readonly pending: readonly PendingWrite[]
 }
 
@@ -50,17 +53,23 @@ export const withWrite = (disk: ChainDisk, pending: PendingWrite): ChainDisk => 
   pending: [...disk.pending, pending],
 })
 
-/** The disk once everything is written. Fences are synced in any mode, and with them what comes before. */
+/**
+ * Returns the disk after all pending writes complete. In every flush mode, a fence is really synced, together with all
+ * writes before it.
+ */
 export function synced(disk: ChainDisk): ChainDisk {
   const durable = visibleOf(disk)
   const isFence = disk.pending.some(({ record }) => record.kind === 'fence')
   return { durable, safe: disk.safe !== null && isFence ? durable : disk.safe, pending: [] }
 }
 
-/** What the node itself reads: everything written, durable or not. */
+/** The segments as the node itself reads them: all writes, durable or not. */
 export const visibleOf = (disk: ChainDisk): readonly HeldSegment[] => fold(disk.durable, disk.pending)
 
-/** What a crash leaves: at least what is safe. Who acknowledges before the sync cannot vouch for it any more. */
+/**
+ * Returns the disk after a crash, which keeps at least `safe`. With flush: relaxed, unsealed segments become dirty,
+ * because their batches were acknowledged before the sync.
+ */
 export function crashed(disk: ChainDisk, isLuckless: boolean): ChainDisk {
   if (disk.safe === null) return { durable: disk.durable, safe: null, pending: [] }
   const left = (isLuckless ? disk.safe : disk.durable).map(held =>
@@ -112,7 +121,7 @@ function reopened(
   return segments.map(each => (each === held ? next : each))
 }
 
-/** Throws when the record would change what may not change any more. */
+/** Applies a record to a segment. Throws if the record would modify immutable state. */
 function changed(held: HeldSegment, record: Exclude<ChainRecord, { kind: 'open' | 'drop' }>): HeldSegment {
   switch (record.kind) {
     case 'batch':
@@ -154,7 +163,7 @@ export function storeOf(segments: readonly HeldSegment[]): SegmentStore {
       return {
         bytes: batches.reduce((sum, batch) => sum + batch.bytes, 0),
         maxTimestamp: batches.reduce((newest, batch) => Math.max(newest, batch.maxTimestamp), -1),
-        // Of at most a handful of batches with small checksums: their digits, so that it is readable in a trace.
+        // Concatenates the digits of the few batches' small checksums, so that the result is readable in a trace.
         checksum: batches.reduce((sum, batch) => sum * 10 + batch.crc, 0),
       }
     },
@@ -170,7 +179,7 @@ export function storeOf(segments: readonly HeldSegment[]): SegmentStore {
   }
 }
 
-/** Answers `later` whatever is not in memory, and tells `onAsked`. */
+/** Returns a store with a cold cache: for any data that is not in memory, it calls `onAsked` and returns `later`. */
 export function coldStoreOf(
   store: SegmentStore,
   commitAsWriter: (segment: SegmentId) => Offset | null,

@@ -1,6 +1,6 @@
 /**
- * What must hold in every state of the chain's search, besides what the core, the disk and the promises check as they change.
- * The names are those of the protocol's list of invariants.
+ * Invariants that the chain search checks in every state. The core, the disk and `Promises` check further ones as they
+ * change. The names are from the protocol's list of invariants.
  */
 import type { DiskId, NodeId, Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -9,7 +9,7 @@ import { endOf, type HeldSegment, heldOf, visibleOf } from './chain-disk.ts'
 import type { ChainNode } from './chain-node.ts'
 import { type Promises, recordOf } from './chain-promises.ts'
 
-/** I8: two copies of a segment agree as far as both go, durable or not. */
+/** I8: two replicas of a segment agree on their common prefix, durable or not. */
 export function checkCopies(one: ChainNode, other: ChainNode): void {
   const copies = visibleOf(other.disk)
   for (const copy of visibleOf(one.disk)) {
@@ -24,7 +24,10 @@ export function checkCopies(one: ChainNode, other: ChainNode): void {
   }
 }
 
-/** What clients and the record rely on is where they rely on it being. */
+/**
+ * Checks that acknowledged records and sealed segments are durable on the disks where clients and the metadata expect
+ * them.
+ */
 export function checkKept(nodes: readonly ChainNode[], promises: Promises): void {
   const record = recordOf(promises)
   const isRelaxed = record.config.flush === 'relaxed'
@@ -40,7 +43,8 @@ export function checkKept(nodes: readonly ChainNode[], promises: Promises): void
       )
       continue
     }
-    // What was acknowledged before the sync may be lost; what counts then is that a recovery does not overlook it.
+    // With flush: relaxed, acknowledged records may be lost. It is only required that a recovery does not overlook
+    // them.
     if (isRelaxed) continue
     const open = record.chain.at(-1) as Segment
     const copies = holdersOf(nodes, open, offset as Offset, crc)
@@ -51,7 +55,9 @@ export function checkKept(nodes: readonly ChainNode[], promises: Promises): void
   }
 }
 
-/** I6 and I7: enough copies of a sealed segment are complete, and hold what was promised. */
+/**
+ * I6 and I7: enough replicas of a sealed segment are complete, and they hold the batches that clients were promised.
+ */
 function checkSealed(nodes: readonly ChainNode[], { promised }: Promises, segment: Segment): void {
   const { id, end, complete, ackQuorum } = segment
   invariant(
@@ -82,7 +88,7 @@ function holdersOf(nodes: readonly ChainNode[], segment: Segment, offset: Offset
   ).length
 }
 
-/** The durable copy that the record means: on the disk it names, which may have been thrown away since. */
+/** The durable replica on the disk that the segment's record names. That disk may have been wiped since. */
 function copyOn(nodes: readonly ChainNode[], nodeId: NodeId, segment: Segment): HeldSegment | undefined {
   const node = nodes.find(({ peer }) => peer.nodeId === nodeId) as ChainNode
   const diskId = segment.replicas.find(replica => replica.nodeId === nodeId)?.diskId as DiskId

@@ -1,10 +1,10 @@
 /**
- * The chain core as a model for the search: a few nodes that share one partition, a writer that is never told that it is over,
- * rolls, recoveries by several nodes at once, and a network that keeps every message for ever. Time is one action: everything
- * that the core does when time passes happens in `tick`, whenever the search likes.
+ * The chain core as a model for the exhaustive search. It has a few nodes that share one partition, a writer that never
+ * learns it was replaced, rolls, concurrent recoveries, and a network that keeps every message deliverable forever.
+ * Time is a single action: the core does all time-driven work in `tick`, which the search may run at any point.
  *
- * A configuration bounds how often each thing may happen in a run. Together they cover what one that had everything could
- * not in the time of a build (docs/internals/search.md).
+ * A configuration bounds how often each event may happen in a run. Together the configurations cover what a single
+ * complete one could not cover within a build (docs/internals/search.md).
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import type { Peer } from '../../chain/messages.ts'
@@ -31,7 +31,7 @@ import { isHeld, isOver, isRefused } from './chain-spent.ts'
 import type { Model } from './model.ts'
 import { type Searchable, searchableLater } from './searchable.ts'
 
-/** Records, messages and what lies on disks are replaced, never changed. */
+/** The keys of immutable values (records, messages and disk contents), which states share instead of copying. */
 const unchanged: ReadonlySet<string> = new Set([
   ...['settings', 'self', 'peer', 'record', 'records', 'disk', 'lost', 'partition', 'next', 'command', 'spares'],
   ...['batch', 'producersAtBase', 'boots', 'orphans', 'proposals', 'promised', 'ends', 'commits'],
@@ -78,7 +78,10 @@ export function chainModel(configuration: ChainConfiguration): Model<ChainNode, 
   }
 }
 
-/** What it would answer was answered before. Where nodes crash, a copy may lose what it holds, and answer anew. */
+/**
+ * Whether the node's response to this message would repeat an earlier one. In configurations with crashes, a replica
+ * may lose data and then respond differently.
+ */
 function isRepeat({ budgets }: ChainConfiguration, node: ChainNode, parcel: Parcel): boolean {
   const isStable = budgets.crashes + budgets.wipes === 0
   return isOver(node, parcel) || (isStable && isHeld(node, parcel))
@@ -122,7 +125,8 @@ function* eventsAt(configuration: ChainConfiguration, node: ChainNode, env: Prom
   }
   yield* newsFor(configuration, node, env)
   yield* ordersFor(configuration, node, env)
-  // When it has to be fetched for the first time matters; when it left memory before that does not.
+  // Evicts the data as early as possible. Only the moment of the first load from disk matters, not when the data left
+  // memory.
   const isCooled = recoverers.includes(node.peer.nodeId) && node.disk.durable.some(({ batches }) => batches.length > 0)
   if (left.coolings > 0 && isCooled) yield { do: 'cool', isUrgent: true }
   if (node.memory === 'asked') yield { do: 'load' }
@@ -131,12 +135,15 @@ function* eventsAt(configuration: ChainConfiguration, node: ChainNode, env: Prom
   if (left.wipes > 0) yield { do: 'crash', how: 'wiped' }
 }
 
-/** All that is pending at once: a run in which only the first of two writes is synced is one in which the second came later. */
+/**
+ * Syncs all pending writes at once. A run that syncs only the first of two writes is equivalent to one in which the
+ * second write came later.
+ */
 function* syncsOf({ late }: ChainConfiguration, { peer, disk }: ChainNode): Generator<NodeEvent> {
   if (disk.pending.length > 0) yield { do: 'sync', isUrgent: !late.syncs.includes(peer.nodeId) }
 }
 
-/** The register's side: what it decides, and what a node hears of it, in order but at any time. */
+/** Events of the metadata: decisions on proposals, and their delivery to a node, which is in order but at any time. */
 function* newsFor({ late }: ChainConfiguration, node: ChainNode, env: Promises): Generator<NodeEvent> {
   const { nodeId } = node.peer
   const version = node.record?.version ?? 0
@@ -144,7 +151,7 @@ function* newsFor({ late }: ChainConfiguration, node: ChainNode, env: Promises):
   if (record !== undefined) yield { do: 'learn', record, isUrgent: !late.news.includes(nodeId) }
   const isPrompt = !late.outcomes.includes(nodeId)
   for (const { proposal, command, outcome, isAwaited } of node.proposals) {
-    // A recovery that begins late is one that was ordered late.
+    // Need not delay `beginRecovery`: a recovery that begins late is equivalent to one that was ordered late.
     const isUrgent = isPrompt && command.do === 'beginRecovery'
     if (outcome === null) yield { do: 'decide', proposal, decision: decide(env, command), isUrgent }
     if (isAwaited && outcome !== null) yield { do: 'outcome', proposal, isKnown: true, isUrgent: isPrompt }
@@ -153,7 +160,7 @@ function* newsFor({ late }: ChainConfiguration, node: ChainNode, env: Promises):
   for (const [at, command] of node.orphans.entries()) yield { do: 'decideOrphan', at, decision: decide(env, command) }
 }
 
-/** The controller's side. It may err: it takes a writer for dead that is not. */
+/** Orders from the controller, which may wrongly consider a live writer dead. */
 function* ordersFor(
   { recoverers, minInsync, budgets, spares, rollsTo }: ChainConfiguration,
   { peer, record, chain }: ChainNode,
@@ -168,7 +175,8 @@ function* ordersFor(
     yield { do: 'roll', reason, next: placementOf(replicas, writer, minInsync) }
   }
   const isRecovering = chain?.recoveries.has(segment.id) === true
-  // Nodes that do not write start alike, so the first of them to recover may as well be the first.
+  // By symmetry, the first recovery can be assigned to the first recoverer, because all nodes but the writer start
+  // alike.
   const isFirst = left.recoveries === budgets.recoveries && !recoverers.includes(0)
   const candidates = isFirst ? recoverers.slice(0, 1) : recoverers
   if (left.recoveries > 0 && candidates.includes(peer.nodeId) && !isRecovering) {

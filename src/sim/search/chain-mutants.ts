@@ -1,6 +1,6 @@
 /**
- * Planted bugs of the chain's core, one per rule that keeps what was acknowledged. Rules that are about time (the lease of a
- * writer that vouches alone) are the simulator's.
+ * Planted bugs of the chain core, one for each rule that protects acknowledged records. Rules that depend on time, such
+ * as the lease behind acks=1, are left to the simulator.
  */
 
 import type { Edit } from '../single/mutant.ts'
@@ -164,7 +164,7 @@ export const chainMutants: readonly SearchMutant[] = [
   },
 ]
 
-/** One of each kind, found at once. */
+/** The planted bugs that CI runs: one of each kind, all found quickly. */
 export const chainMutantsInCi: readonly string[] = [
   'recovers with a fence quorum that is one short',
   'acknowledges while its own seal is in flight',
@@ -188,7 +188,7 @@ function edit(file: string, find: string, replace: string): Edit {
   return { file: `src/chain/${file}`, find, replace }
 }
 
-/** Of the record's transitions. */
+/** An edit to the state transitions of the partition's metadata record. */
 function change(find: string, replace: string): Edit {
   return { file: 'src/cluster/chain-changes.ts', find, replace }
 }

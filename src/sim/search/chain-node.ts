@@ -1,6 +1,7 @@
 /**
- * One node of the chain's search: the very core, a disk, and the way of its commands to the register. What the core asks for is
- * performed here; when it comes true (a sync, an outcome, news of the record) is an action of the search.
+ * One node of the chain search: the production core, a model disk, and its pending proposals to the register (the
+ * stand-in for Raft). This file performs the core's effects. Their completion (a sync, a proposal's outcome, a metadata
+ * update) is a separate action of the search.
  */
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import { invariant, unreachable } from '../../base/invariant.ts'
@@ -36,14 +37,19 @@ import type { Note } from './chain-promises.ts'
 import type { Decision } from './chain-register.ts'
 import { canonicalText } from './plain-data.ts'
 
-/** The one partition that is searched. */
+/** The only partition in the model. */
 export const partition: PartitionId = { topicId: '1'.padStart(32, '0') as TopicId, index: 0 }
 
-/** No time passes in the search: what is to happen after 0 ms happens at every tick, what after 1 ms never. */
+/**
+ * Time does not advance in the search. A timeout of 0 ms therefore fires at every tick, and one of 1 ms never fires.
+ */
 const now = 0
 const never = 1
 
-/** What is sent is never lost for good, so nothing need be sent again; a replica that is silent may just be slow. */
+/**
+ * Disables resends and replica timeouts: a sent message stays deliverable forever, and a silent replica may just be
+ * slow.
+ */
 export function settingsOf({ publishes, drains }: Pick<ChainConfiguration, 'publishes' | 'drains'>): ChainSettings {
   return {
     ...defaultChainSettings,
@@ -58,17 +64,17 @@ export function settingsOf({ publishes, drains }: Pick<ChainConfiguration, 'publ
   }
 }
 
-/** A command on its way to the register. */
+/** A command that was proposed to the register. */
 export interface Proposal {
   readonly proposal: number
   readonly command: ChainCommand
-  /** What the register made of it; null while it has not got there. */
+  /** The register's decision, or null while the command has not reached it. */
   readonly outcome: ProposalOutcome | null
-  /** The proposer's core is waiting to hear of it. */
+  /** Whether the proposer's core is waiting for the outcome. */
   readonly isAwaited: boolean
 }
 
-/** A disk that was thrown away: what it held counts as lost, not as never written. */
+/** A disk that was wiped. Its contents count as lost, not as never written. */
 export interface LostDisk {
   readonly diskId: DiskId
   readonly segments: readonly HeldSegment[]
@@ -80,17 +86,20 @@ export interface ChainNode {
   /** Null while the node is down. */
   readonly chain: Chain | null
   readonly disk: ChainDisk
-  /** Whether what the disk holds is in memory too; `asked`: it is not, and the core has asked for it. */
+  /**
+   * Whether the disk's contents are also cached in memory. `asked` means that they are not, and that the core has
+   * requested them.
+   */
   readonly memory: 'warm' | 'cold' | 'asked'
   /** The partition's record as this node knows it; null while it is down. */
   readonly record: Partition | null
   readonly proposals: readonly Proposal[]
-  /** Commands of earlier boots that the register has not seen yet, and may still see. */
+  /** Commands of earlier incarnations that have not reached the register yet, and still may. */
   readonly orphans: readonly ChainCommand[]
   readonly lost: readonly LostDisk[]
 }
 
-/** A message on its way, as the connection tells who sent it. */
+/** A message in flight, with the sender's identity as its connection reports it. */
 export interface Parcel {
   readonly to: NodeId
   readonly from: Peer
@@ -98,20 +107,20 @@ export interface Parcel {
 }
 
 export type NodeEvent = Happening & {
-  /** Nothing else happens before it: in this configuration it is never late. */
+  /** Whether the event runs before any other. Set for events that this configuration never delays. */
   readonly isUrgent?: boolean
 }
 
 type Happening =
-  /** A client's record comes in; its checksum tells it from others. */
+  /** A client produces a record, which its checksum identifies. */
   | { readonly do: 'produce'; readonly crc: number }
-  /** Everything written so far is durable. */
+  /** All pending writes become durable. */
   | { readonly do: 'sync' }
-  /** What the node holds leaves its memory. */
+  /** The node's cached data is evicted from memory. */
   | { readonly do: 'cool' }
-  /** What the core asked for is fetched. */
+  /** The data that the core requested is loaded from disk. */
   | { readonly do: 'load' }
-  /** Whatever the core does when time passes. */
+  /** Time passes, and the core does its time-driven work. */
   | { readonly do: 'tick' }
   | { readonly do: 'roll'; readonly reason: SealReason; readonly next: Placement }
   | {
@@ -120,12 +129,15 @@ type Happening =
       readonly next: Placement
       readonly spares: readonly Replica[]
     }
-  /** News of the next version of the record. */
+  /** The node learns the next version of the partition's metadata record. */
   | { readonly do: 'learn'; readonly record: Partition }
   | { readonly do: 'decide'; readonly proposal: number; readonly decision: Decision }
   | { readonly do: 'decideOrphan'; readonly at: number; readonly decision: Decision }
   | { readonly do: 'outcome'; readonly proposal: number; readonly isKnown: boolean }
-  /** `luckless`: what is not safe is lost. `lucky`: all that the core takes for durable is still there. `wiped`: nothing is. */
+  /**
+   * `luckless` loses everything outside `ChainDisk.safe`. `lucky` keeps everything that the core considers durable.
+   * `wiped` loses the whole disk.
+   */
   | { readonly do: 'crash'; readonly how: 'luckless' | 'lucky' | 'wiped' }
   | { readonly do: 'restart'; readonly peer: Peer; readonly record: Partition }
 
@@ -135,12 +147,12 @@ export interface NodeStep {
   readonly notes: readonly Note[]
 }
 
-/** A node on the way through one step. */
+/** The context of one step of a node. */
 interface Turn {
   node: ChainNode
   readonly sends: Parcel[]
   readonly notes: Note[]
-  /** A producer was turned away, and its record is nowhere. */
+  /** Whether a produce was definitely rejected, so that its record was stored nowhere. */
   isRefused: boolean
 }
 
@@ -152,7 +164,7 @@ export function createNode(peer: Peer, record: Partition, settings: ChainSetting
   ).node
 }
 
-/** Null: nothing comes of it. */
+/** Applies an event to a node. Returns null if the event has no effect. */
 export function act(node: ChainNode, event: NodeEvent): NodeStep | null {
   const turn: Turn = { node, sends: [], notes: [], isRefused: false }
   switch (event.do) {
@@ -198,9 +210,9 @@ export function receive(node: ChainNode, { from, message }: Parcel): NodeStep | 
   return stepped({ node, sends: [], notes: [], isRefused: false }, { type: 'message', from, message })
 }
 
-// ── what happens to a node
+// ── events at a node
 
-/** A record that is turned away at once is one that never came. */
+/** Returns null if the record is rejected immediately, which is equivalent to never producing it. */
 function produce(turn: Turn, crc: number): NodeStep | null {
   const batch: NewBatch = {
     records: 1,
@@ -230,7 +242,10 @@ function load(turn: Turn): NodeStep {
   return turn
 }
 
-/** An order that is ignored is one that never came. */
+/**
+ * Delivers a controller order and charges its budget. Returns null if the core ignores it, which is equivalent to never
+ * sending it.
+ */
 function spending(turn: Turn, of: 'rolls' | 'recoveries', event: ChainEvent): NodeStep | null {
   turn.notes.push({ note: 'spend', of })
   const before = canonicalText(turn.node.chain)
@@ -249,7 +264,9 @@ function withNote({ node }: Turn, note: Note | null): NodeStep {
   return { node, sends: [], notes: note === null ? [] : [note] }
 }
 
-/** The proposer hears what became of its command, once, or that nobody knows; then it may ask again. */
+/**
+ * Delivers a proposal's outcome to the proposer, once. If the outcome is reported as unknown, the proposer may retry.
+ */
 function answered(turn: Turn, proposal: number, isKnown: boolean): NodeStep | null {
   const { node } = turn
   const asked = node.proposals.find(each => each.proposal === proposal) as Proposal
@@ -262,7 +279,7 @@ function answered(turn: Turn, proposal: number, isKnown: boolean): NodeStep | nu
   return stepped(turn, { type: 'outcome', proposal, outcome })
 }
 
-/** A crash takes what is not durable. What was sent or proposed before goes its way. */
+/** A crash loses what is not durable. Earlier messages and proposals stay in flight. */
 function crash({ node }: Turn, how: Extract<Happening, { do: 'crash' }>['how']): NodeStep {
   const { settings, peer, disk, lost } = node
   const isWipe = how === 'wiped'
@@ -284,7 +301,10 @@ function crash({ node }: Turn, how: Extract<Happening, { do: 'crash' }>['how']):
   }
 }
 
-/** A node registers before anything else, so it knows the record as it was then. */
+/**
+ * Starts the core. A node registers before it does anything else, so it knows the metadata record as of its
+ * registration.
+ */
 function booted(node: ChainNode, record: Partition): NodeStep {
   const { peer, disk, settings } = node
   const mayHaveLost = record.config.flush === 'relaxed' && peer.incarnation > 1
@@ -293,9 +313,9 @@ function booted(node: ChainNode, record: Partition): NodeStep {
   return stepped(turn, { type: 'metadata', partition, record }) as NodeStep
 }
 
-// ── what the core asks for
+// ── effects of the core
 
-/** Hands the core an event and performs what it asks for. */
+/** Passes an event to the core and performs the resulting effects. */
 function stepped(turn: Turn, event: ChainEvent): NodeStep | null {
   const { node } = turn
   const { chain } = node
@@ -331,7 +351,8 @@ function perform(turn: Turn, effect: ChainEffect): void {
     case 'halt':
       invariant(false, `a node halts: ${effect.sentence}`)
       break
-    // The controller's answer is the action `roll`, which comes when it likes; readers are asked after every step.
+    // Both are ignored. The controller's response to `place` is the action `roll`, which may come at any time. Readable
+    // offsets are checked after every step.
     case 'place':
     case 'readable':
       break
@@ -340,7 +361,7 @@ function perform(turn: Turn, effect: ChainEffect): void {
   }
 }
 
-/** I1: a segment is written by the one boot of the one node that the record names, under its one epoch. */
+/** I1: only the node and incarnation that the segment's record names may write it, and only with its write epoch. */
 function checkWriter({ peer, record }: ChainNode, { segment, epoch }: Extract<ChainMessage, { type: 'append' }>): void {
   const recorded = record?.chain.find(({ id }) => id === segment)
   invariant(
@@ -351,12 +372,15 @@ function checkWriter({ peer, record }: ChainNode, { segment, epoch }: Extract<Ch
   )
 }
 
-/** What idempotent producers did is not searched, so nobody lacks it. */
+/** Attaches an empty producer state. Idempotent producers are not modelled, so no replica should lack that state. */
 function withProducers(message: ChainMessage): ChainMessage {
   return 'producers' in message && message.type !== 'producersReply' ? { ...message, producers: [] } : message
 }
 
-/** The same number again is the same request: only the wait for its outcome begins anew. */
+/**
+ * Adds a proposal. A known proposal number is a retry of the same request, which only restarts the wait for its
+ * outcome.
+ */
 function withProposal(proposals: readonly Proposal[], proposal: number, command: ChainCommand): readonly Proposal[] {
   const known = proposals.find(each => each.proposal === proposal)
   if (known === undefined) return [...proposals, { proposal, command, outcome: null, isAwaited: true }]
@@ -372,10 +396,13 @@ function answer(turn: Turn, { token, result }: Extract<ChainEffect, { do: 'answe
   notes.push({ note: 'acknowledged', segment: segment.id, base: result.base, crc: token })
 }
 
-// ── what a node promises by its state
+// ── guarantees implied by a node's state
 
 interface PromisedByNode {
-  /** What this node, as a writer, has computed to be committed, by segment: where that is more than nothing. */
+  /**
+   * The commit offsets that this node has computed as a writer, by segment. Segments with nothing committed are
+   * omitted.
+   */
   readonly commits: ReadonlyMap<SegmentId, Offset>
   readonly readable: Offset
 }
@@ -395,7 +422,9 @@ function notePromises({ node, notes }: Turn, before: PromisedByNode, after: Prom
   }
 }
 
-/** What a client that reads here is shown, by offset; null where this node sends it to another. */
+/**
+ * The checksums of the records that a consumer reads at this node, by offset. Null where the read goes to another node.
+ */
 function readableCrcs({ chain, disk }: ChainNode, end: Offset): readonly (number | null)[] {
   const held = visibleOf(disk)
   return Array.from({ length: end }, (_, at) => {

@@ -1,4 +1,4 @@
-/** The chain's search in one line per thing, for traces. */
+/** One-line descriptions of the chain search's nodes, messages and events, for traces. */
 import type { ChainCommand } from '../../chain/events.ts'
 import type { ChainMessage } from '../../chain/messages.ts'
 import type { Partition } from '../../chain/segment.ts'
@@ -74,7 +74,7 @@ function printNote(
   return note?.record === undefined ? '' : ` by ${note.command?.do}: ${printRecord(note.record)}`
 }
 
-/** Values with what a reader of a trace needs, and no quotes. */
+/** Formats a value as JSON without quotes, omitting fields that a trace does not need. */
 function plain(value: unknown): string {
   const text = JSON.stringify(value, (key, each: unknown) => {
     if (key === 'payload' || key === 'partition' || key === 'producers') return undefined

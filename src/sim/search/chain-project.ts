@@ -1,6 +1,6 @@
 /**
- * What makes two states of a node the same in the chain's search. Numbers that only count up (writes, proposals) are told
- * from where they stand now: what happens next depends on their order and on nothing else.
+ * Defines when two node states are equal in the chain search. Counters (write and proposal numbers) are made relative
+ * to their current value, because only their order affects later behavior.
  */
 import type { Chain, Proposal } from '../../chain/state.ts'
 import type { ChainNode } from './chain-node.ts'
@@ -39,7 +39,8 @@ function projectedChain(chain: Chain, { publishes }: Projection): unknown {
       roll: each.roll === null ? null : numbered(each.roll),
       replicas: each.replicas.map(progress => ({
         ...progress,
-        // The search always sends the producers along, and some configurations tell commits with appends only.
+        // Dropped because the search always attaches the producer state, and some configurations send commit offsets
+        // only with appends.
         hasAnswered: null,
         toldCommit: publishes ? progress.toldCommit : null,
       })),
@@ -48,9 +49,9 @@ function projectedChain(chain: Chain, { publishes }: Projection): unknown {
     repairs: [...chain.repairs.values()].map(numbered),
     removals: [...chain.removals.values()].map(numbered),
     unpublished: publishes ? chain.unpublished : null,
-    // Only for reminders, which are resends.
+    // Used only for reminders, which are resends and so are not modelled.
     behind: null,
-    // Those that wait for something, which their state says too.
+    // Redundant: it lists the writers that are waiting for something, which their own state shows too.
     watched: null,
     uncommittedBytes: null,
     stuckBytes: null,

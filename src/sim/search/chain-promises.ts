@@ -1,7 +1,7 @@
 /**
- * What the search of the chain knows of a run besides its nodes: the partition's record as the register keeps it, what was
- * promised to clients, and which faults may still come. The register stands for Raft: it decides at once, and everything
- * around it (the way of a command to it, the outcome, the news of a new record) may take any time or never arrive.
+ * The environment of the chain search: the partition's metadata record in the register, the guarantees given to
+ * clients, and the remaining fault budgets. The register stands in for Raft and decides atomically. A command's way to
+ * it, the outcome and each node's metadata update may be delayed arbitrarily or never arrive.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -9,49 +9,49 @@ import type { ChainCommand } from '../../chain/events.ts'
 import type { Peer } from '../../chain/messages.ts'
 import type { Partition, Segment } from '../../chain/segment.ts'
 
-/** How often something may still happen in a run. */
+/** How often each kind of event may still happen in a run. */
 export interface Budgets {
   readonly batches: number
   readonly rolls: number
   readonly recoveries: number
-  /** Outcomes of proposals that nobody knows. */
+  /** Proposals whose outcome is reported as unknown. */
   readonly unknowns: number
   readonly crashes: number
   readonly wipes: number
-  /** What a node holds leaves its memory, and has to be fetched when it is needed. */
+  /** Cache evictions, after which a node must load its data from disk. */
   readonly coolings: number
 }
 
-/** A record that was acknowledged by a quorum, or shown to a reader: it must be there for ever. */
+/** A record that was acknowledged by a quorum or shown to a consumer. It must never be lost. */
 export interface Promised {
   readonly crc: number
-  /** In which segment it was acknowledged; null when it was only read. */
+  /** The segment in which the record was acknowledged, or null if it was only read. */
   readonly acknowledgedIn: SegmentId | null
 }
 
 export interface Promises {
-  /** Every version of the record, the oldest first: nodes learn of them one after another. */
+  /** Every version of the metadata record, oldest first. Nodes learn them in this order. */
   readonly records: readonly Partition[]
   readonly nextSegment: SegmentId
-  /** The latest boot of each node that has registered. */
+  /** The latest registered incarnation of each node. */
   readonly boots: readonly Peer[]
-  /** By offset (every batch has one record); null where nothing was promised. */
+  /** Indexed by offset (every batch has one record). Null where no record was acknowledged or read. */
   readonly promised: readonly (Promised | null)[]
   /** The highest commit offset that any writer has computed, by segment. */
   readonly commits: readonly { readonly segment: SegmentId; readonly commit: Offset }[]
-  /** Where segments were sealed; an empty one is not in the chain any more. */
+  /** The end offsets of sealed segments. Tracked here because an empty segment is removed from the chain. */
   readonly ends: readonly { readonly segment: SegmentId; readonly end: Offset }[]
-  /** The highest offset below which any node lets clients read. */
+  /** The highest high watermark that any node has exposed to clients. */
   readonly highWatermark: Offset
   readonly left: Budgets
 }
 
-/** What the environment must know of a step. */
+/** What a step reports to the environment. */
 export type Note =
   | { readonly note: 'spend'; readonly of: keyof Budgets }
-  /** A node has registered. With that it may have got back what it writes. */
+  /** A node has registered. The registration may have let it resume writing its open segment. */
   | { readonly note: 'boot'; readonly peer: Peer; readonly record: Partition }
-  /** The register took a command. */
+  /** The register applied a command. */
   | {
       readonly note: 'record'
       readonly command: ChainCommand
@@ -61,12 +61,15 @@ export type Note =
   /** A producer was told that a quorum has its record. */
   | { readonly note: 'acknowledged'; readonly segment: SegmentId; readonly base: Offset; readonly crc: number }
   | { readonly note: 'commit'; readonly segment: SegmentId; readonly commit: Offset }
-  /** What a node lets clients read, by offset; null for what it would have to fetch from elsewhere. */
+  /**
+   * The checksums of the records that a node lets clients read, by offset. Null for records that it would fetch from
+   * another node.
+   */
   | { readonly note: 'readable'; readonly end: Offset; readonly crcs: readonly (number | null)[] }
 
 export const recordOf = (promises: Promises): Partition => promises.records.at(-1) as Partition
 
-/** What is promised after a step. Throws when one promise breaks another. */
+/** Returns the environment after a step. Throws if a new guarantee contradicts an earlier one. */
 export function observed(promises: Promises, notes: readonly Note[]): Promises {
   return notes.reduce(withNote, promises)
 }
@@ -154,7 +157,7 @@ function withReadable(before: Promises, end: Offset, crcs: readonly (number | nu
   return { ...before, promised, highWatermark: Math.max(before.highWatermark, end) as Offset }
 }
 
-/** Everything below was committed by a writer or is sealed. */
+/** The offset below which everything is sealed or was committed by a writer. */
 function committedEnd(promises: Promises): number {
   return recordOf(promises).chain.reduce((highest, { id, base, end }) => {
     const commit = promises.commits.find(({ segment }) => segment === id)?.commit ?? base
@@ -162,7 +165,10 @@ function committedEnd(promises: Promises): number {
   }, 0)
 }
 
-/** What the record's own rules say of a change, told again without the machine's code: the chain's epochs and states. */
+/**
+ * Checks a change of the metadata record against the rules for the chain's epochs and states. It is written
+ * independently of the state machine's code.
+ */
 function checkChange(before: Partition, after: Partition, command: ChainCommand): void {
   const target = before.chain.find(({ id }) => id === command.segment)
   invariant(after.version === before.version + 1, 'I12 MetaCAS: every change is one version')

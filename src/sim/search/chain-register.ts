@@ -1,6 +1,7 @@
 /**
- * The atomic register that stands for Raft: the very transitions of one partition's record, decided one at a time. A proposal
- * is decided once; its retries get the same outcome (the machine keeps it by request id, chain-node.ts by proposal).
+ * The atomic register that stands in for Raft. It applies the production transitions of one partition's metadata
+ * record, one command at a time. A proposal is decided once, and its retries get the same outcome (the real state
+ * machine remembers outcomes by request id, chain-node.ts by proposal number).
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -28,7 +29,7 @@ export function decide(promises: Promises, command: ChainCommand): Decision {
   return { outcome, note: { note: 'record', command, record, nextSegment } }
 }
 
-/** The record of a partition with one open segment, and the id of the next. */
+/** Returns the metadata record of a new partition with one open segment. */
 export function firstRecord(config: ReplicationConfig, boots: readonly Peer[], next: Placement): Partition {
   const context = { nodes: registeredOf(boots), nowMs: 0, nextSegmentId: 1 as SegmentId }
   const partition = createPartition(config)

@@ -1,4 +1,4 @@
-/** What a state of a node shows: named, so that a search says where it has been. */
+/** Names the notable properties of a node's state, so that a search can report its coverage. */
 import type { ChainNode } from './chain-node.ts'
 
 export function chainSights(node: ChainNode): readonly string[] {

@@ -1,7 +1,7 @@
 /**
- * Messages that come to nothing more at their receiver. The search forgets them, so that runs which differ only in what is left
- * over from the past are one. A copy that has what it is sent would only answer once more what it has answered before, and
- * nothing that was sent is ever lost; so the repeated answer is left out too.
+ * Identifies messages that can no longer affect their receiver. The search drops them, so that states which differ only
+ * in such leftovers merge. A replica that already has a message's contents would only repeat an earlier response. That
+ * response is still deliverable, so the repeat is omitted too.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { ChainMessage } from '../../chain/messages.ts'
@@ -10,7 +10,10 @@ import type { ChainNode, Parcel } from './chain-node.ts'
 
 type MessageOf<Type extends ChainMessage['type']> = Extract<ChainMessage, { readonly type: Type }>
 
-/** For a role that is over at its receiver, or that knows it already. A role that ended never comes back: its epoch is used up. */
+/**
+ * Whether the message is for a role (writer or recoverer) that has ended at the receiver, or that already knows its
+ * contents. A role never returns, because its epoch is used up.
+ */
 export function isOver({ chain }: ChainNode, { from, message }: Parcel): boolean {
   if (chain === null) return false
   switch (message.type) {
@@ -35,7 +38,7 @@ export function isOver({ chain }: ChainNode, { from, message }: Parcel): boolean
   }
 }
 
-/** For a copy that has all of it, durably. */
+/** Whether the receiving replica already holds everything in the message durably. */
 export function isHeld({ chain }: ChainNode, { message }: Parcel): boolean {
   if (chain === null) return false
   switch (message.type) {
@@ -56,8 +59,8 @@ export function isHeld({ chain }: ChainNode, { message }: Parcel): boolean {
 }
 
 /**
- * For a copy that obeys a higher epoch, or of a segment that this node knows to be sealed: refused. What a recoverer still asks
- * of a sealed segment can only lead to a command that is refused.
+ * Whether the receiver rejects the message, because it is fenced with a higher epoch or knows that the segment is
+ * sealed. A recoverer's requests about a sealed segment can only lead to a command that is refused.
  */
 export function isRefused(node: ChainNode, { message }: Parcel): boolean {
   switch (message.type) {
@@ -76,7 +79,9 @@ export function isRefused(node: ChainNode, { message }: Parcel): boolean {
 const fenceOf = ({ chain }: Pick<ChainNode, 'chain'>, id: SegmentId): number =>
   chain?.segments.get(id)?.durableFence ?? -1
 
-/** Segments are numbered in the order in which they were opened. */
+/**
+ * Whether the node knows that the segment is sealed. Segment ids increase in the order in which segments were opened.
+ */
 function isSealed({ record }: ChainNode, id: SegmentId): boolean {
   const last = record?.chain.at(-1)
   return last !== undefined && last.id > id
@@ -97,7 +102,7 @@ function isRecovering(chain: Chain, { segment, epoch }: OfEpoch): boolean {
   return recovery?.epoch === epoch && recovery.phase !== 'done'
 }
 
-/** At most it makes the writer tell the commit offset once more. */
+/** Whether an acknowledgement is obsolete. At most it would make the writer send the commit offset again. */
 function isOldAck(chain: Chain, from: NodeId, message: MessageOf<'ack'>): boolean {
   if (!isWriting(chain, message)) return true
   const progress = chain.writers.get(message.segment)?.replicas.find(({ nodeId }) => nodeId === from)

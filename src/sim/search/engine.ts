@@ -1,9 +1,9 @@
 /**
- * Exhaustive search over the global states of a model, breadth first: what it finds broken, it shows by a shortest trace.
+ * A breadth-first exhaustive search over the global states of a model. It reports a violation with a shortest trace.
  *
- * A global state is a row of integers: the number of each node's state, of the set of messages in flight, of the
- * environment, and how often a message has been duplicated. Rows are kept exactly (no hashes in place of states), so a
- * search that ends by itself has seen every reachable state of the model.
+ * A global state is a row of integers: the ids of each node's state, of the set of messages in flight and of the
+ * environment, and the count of duplicated messages. Rows are stored exactly, not as hashes, so a search that completes
+ * has visited every reachable state of the model.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Model } from './model.ts'
@@ -19,25 +19,31 @@ export interface SearchLimits {
 
 export interface SearchResult {
   readonly model: string
-  /** Complete: every reachable state was seen. Otherwise: which bound ended the search, or that it found something. */
+  /**
+   * `complete` means that every reachable state was visited. The other values name the limit that ended the search, or
+   * a violation.
+   */
   readonly end: 'complete' | 'states' | 'time' | 'violation'
   readonly violation: Violation | null
   readonly states: number
   readonly transitions: number
   readonly depth: number
   readonly elapsedMs: number
-  /** Distinct states of single nodes, distinct messages, and steps of the cores that were really taken. */
+  /**
+   * The counts of distinct node states, of distinct messages, and of core steps that were really executed rather than
+   * cached.
+   */
   readonly nodeStates: number
   readonly messages: number
   readonly steps: number
-  /** Of the tables of integers; values and texts come on top. */
+  /** The memory used by the integer tables, excluding the interned values and texts. */
   readonly tableBytes: number
   readonly sights: ReadonlyMap<string, number>
 }
 
-/** In flight at once, at most; a model that exceeds it is not bounded. */
+/** Limit on messages in flight. A model that exceeds it is considered unbounded. */
 const messagesMax = 4096
-/** Nodes, at most: their index has so much room in the number of an action. */
+/** Limit on nodes. An `Action` has space for this many node indexes. */
 const nodesMax = 8
 
 export function search<Node, Message, Event, Note, Env>(
@@ -53,21 +59,21 @@ const actAction = (index: number, event: number): Action => (event * nodesMax + 
 const deliverAction = (index: number, message: number): Action => (message * nodesMax + index) * 2 + 1
 const isDelivery = (action: Action): boolean => action % 2 === 1
 const indexOf = (action: Action): number => Math.floor(action / 2) % nodesMax
-/** Of the event, or of the message that is delivered. */
+/** The id of the action's event, or of the message that it delivers. */
 const idOf = (action: Action): number => Math.floor(action / 2 / nodesMax)
 
 const noAction: Action = -1
 
-/** A sentence that does not hold: in a state, or in the middle of an action that led out of one. */
+/** An invariant that is violated, either in a state or during an action that leaves it. */
 interface Broken {
   readonly sentence: string
   readonly state: number
   readonly action: Action
-  /** The urgent events that followed the action, up to where it broke. */
+  /** The urgent events that followed the action, up to the violation. */
   readonly urgent: readonly Action[]
 }
 
-/** One state, taken out of its row. */
+/** One global state, unpacked from its row. */
 class Frame {
   readonly row: Int32Array
   readonly net = new Int32Array(messagesMax)
@@ -92,14 +98,14 @@ class Search<Node, Message, Event, Note, Env> {
   readonly #keeps: boolean
   readonly #duplicatesMax: number
   readonly #forgets: boolean
-  /** The state under construction, and room for the one before it. */
+  /** The state under construction, and a spare frame for its predecessor. */
   #next: Frame
   #spare: Frame
   /** The urgent events that followed the latest action. */
   readonly #urgent: Action[] = []
   #urgentAtBeginning: readonly Action[] = []
   #taken = 0
-  /** What is being taken. */
+  /** The action being executed. */
   #action: Action = noAction
   #checking = false
 
@@ -151,7 +157,9 @@ class Search<Node, Message, Event, Note, Env> {
     }
   }
 
-  /** What a step or a check throws is a broken invariant: of the core itself, or of the model that watches it. */
+  /**
+   * Runs `work` and turns any exception into a violation, whether it comes from the core or from the model's checks.
+   */
   #attempt(state: number, work: () => void): Broken | null {
     const before = this.#states.count
     this.#take(noAction)
@@ -160,7 +168,7 @@ class Search<Node, Message, Event, Note, Env> {
       return null
     } catch (error) {
       const sentence = sentenceOf(error)
-      // The check of a new state failed: that state is the last one noted, and its trace is complete.
+      // If the check of a new state failed, that state is the last one stored, and its trace is complete.
       const last = this.#states.count - 1
       const isNew = last >= before && this.#checking
       if (isNew) return { sentence, state: last, action: noAction, urgent: [] }
@@ -197,7 +205,7 @@ class Search<Node, Message, Event, Note, Env> {
     this.#load(state, frame)
     for (let index = 0; index < this.#nodeCount; index++) this.#expandNode(state, frame, index)
     for (let at = 0; at < frame.netLength; at++) {
-      // Equal messages stand side by side: one of them is enough.
+      // Equal messages are adjacent, and delivering one of them is enough.
       if (at > 0 && frame.net[at] === frame.net[at - 1]) continue
       this.#expandMessage(state, frame, at)
     }
@@ -234,7 +242,7 @@ class Search<Node, Message, Event, Note, Env> {
     this.#reach(state)
   }
 
-  /** The state that an outcome makes of another, into `#next`. */
+  /** Applies an outcome to `frame`, and writes the resulting state into `#next`. */
   #compose(frame: Frame, index: number, outcome: number, withoutAt: number, duplicates: number): void {
     const { node, sends, notes } = this.#transitions.outcomes[outcome]!
     const { row } = this.#next
@@ -248,8 +256,8 @@ class Search<Node, Message, Event, Note, Env> {
   }
 
   /**
-   * Takes what is urgent in `#next`, until nothing is. One urgent event stands for all orders in which it could come, so the
-   * states on the way are checked and not kept.
+   * Executes the urgent events of `#next` until none is left. An urgent event stands for all orders in which it could
+   * occur, so the intermediate states are checked but not stored.
    */
   #settle(): void {
     this.#urgent.length = 0
@@ -279,7 +287,10 @@ class Search<Node, Message, Event, Note, Env> {
     return false
   }
 
-  /** The messages in flight after a step, ascending: those before, one taken away, some added, the spent ones forgotten. */
+  /**
+   * Computes the sorted messages in flight after a step: the previous ones, minus the delivered one, plus the sent
+   * ones, without spent ones.
+   */
   #mergeNet(frame: Frame, index: number, sends: readonly number[], withoutAt: number): void {
     const { net, row } = this.#next
     let length = 0
@@ -302,7 +313,7 @@ class Search<Node, Message, Event, Note, Env> {
     row[this.#netAt] = this.#nets.intern(net, length)
   }
 
-  /** Notes the state in `#next`, if nobody has been there. */
+  /** Stores and checks the state in `#next`, unless it was visited before. */
   #reach(parent: number): void {
     const { row } = this.#next
     const before = this.#states.count

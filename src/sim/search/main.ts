@@ -1,13 +1,13 @@
 /**
  * The search's command line:
  *
- *   npm run search                                   every model, to completion or to its bound
- *   npm run search -- --model NAME [--minutes 10]    one of them
- *   npm run search -- --walk SECONDS [--seed N]      random walks through every model (or one), deeper than a search goes
- *   npm run search -- --mutants                      planted bugs, each of which must be found
+ *   npm run search                                   search every model, to completion or to its limit
+ *   npm run search -- --model NAME [--minutes 10]    search one model
+ *   npm run search -- --walk SECONDS [--seed N]      random walks through every model (or one), deeper than a search
+ *   npm run search -- --mutants                      check that every planted bug is found
  *   npm run search -- --ci                           the quick models and planted bugs of both cores
  *
- * Ends with 1 when something does not hold, after printing how to get there, or when a search did not come to its end.
+ * It exits with status 1 after printing the trace of a violation, or if a search did not complete.
  */
 import { parseArgs } from 'node:util'
 import type { SearchResult } from './engine.ts'
@@ -32,7 +32,7 @@ const { values } = parseArgs({
 
 const now = () => performance.now()
 const limits = { statesMax: Number(values.states), timeMs: Number(values.minutes) * 60_000, now }
-/** A walk longer than this mostly repeats itself: the budgets of a model are spent. */
+/** A longer walk would mostly repeat itself, because the model's budgets are spent by then. */
 const walkActionsMax = 400
 
 function main(): number | Promise<number> {
@@ -49,7 +49,10 @@ function isChosen(name: string): boolean {
   return name.startsWith(values.model ?? '')
 }
 
-/** What continuous integration has time for; the rest is named, so that nobody takes it for all. */
+/**
+ * Runs the subset that CI has time for. It prints what it skipped, so that the result is not mistaken for a full
+ * search.
+ */
 async function checkQuickly(): Promise<number> {
   const quick = models.filter(({ name }) => modelsInCi.includes(name))
   const worst = Math.max(...quick.map(searchOne))

@@ -7,8 +7,8 @@ import type { Searchable } from './searchable.ts'
 
 export const models: readonly Searchable[] = [...raftModels, ...chainModels]
 
-/** What is walked through at random only. */
+/** Models that are only explored by random walks. */
 export const walkedModels: readonly Searchable[] = raftWalks
 
-/** Names of those that are searched to their end within seconds. */
+/** The names of the models that CI runs. Each completes within seconds. */
 export const modelsInCi: readonly string[] = [...raftModelsInCi, ...chainModelsInCi]

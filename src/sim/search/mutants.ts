@@ -15,7 +15,7 @@ import type { SearchMutant } from './search-mutant.ts'
 
 export const searchMutants: readonly SearchMutant[] = [...raftMutants, ...chainMutants]
 
-/** Names of some of each kind that are found within a second or two. */
+/** The names of the planted bugs that CI runs: some of each kind, each found within a second or two. */
 export const mutantsInCi: readonly string[] = [...raftMutantsInCi, ...chainMutantsInCi]
 
 export async function findSearchMutant(mutant: SearchMutant, limits: SearchLimits): Promise<SearchResult> {

@@ -1,24 +1,26 @@
 /**
- * Plain data as the search needs it: equal values are one object and have one number, at every depth, so that a million states
- * which differ in little cost little; and a copy to step on.
+ * Interning and copying of plain data for the search. Equal values share one object and one id at every depth, so that
+ * a million similar states need little memory. `copyOf` makes a mutable copy for a step.
  *
- * Maps and Sets are compared by content and not by the order of insertion. A core whose behaviour depended on that order
- * would be searched in one of the orders only; the cores' rule is to depend on sorted order or on none.
+ * Maps and Sets are compared by content, not by insertion order. A core whose behavior depended on that order would be
+ * searched in only one of the orders, so the cores may depend only on sorted order or on none.
  */
 
-/** Values with their parts, each stored once, and locked: a step that writes to what it shares fails there and then. */
+/**
+ * Stores each value and each of its parts once, frozen. A step that writes to shared data therefore throws immediately.
+ */
 export class SharedValues {
   readonly #ids = new Map<string, number>()
   readonly #values: object[] = []
-  /** Objects that were handed out, so that they need not be looked through again when they come back. */
+  /** The ids of objects that were already returned, so that they need not be traversed again. */
   readonly #handedOut = new WeakMap<object, number>()
 
-  /** A text that two values share exactly when they are equal, short for what is known. */
+  /** Returns a text that is the same for two values exactly when they are equal. An object appears as its short id. */
   textOf(value: unknown): string {
     return textWith(value, object => `#${this.#idOf(object)}`)
   }
 
-  /** The value that stands for all that are equal to this one. */
+  /** Returns the canonical instance of all values equal to this one. */
   shared<T>(value: T): T {
     if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
     return this.#values[this.#idOf(value)] as T
@@ -33,12 +35,12 @@ export class SharedValues {
     this.#ids.set(text, this.#values.length)
     const lockedValue = this.#lock(value)
     this.#values.push(lockedValue)
-    // A Map or a Set cannot be locked, so one that comes back may have been changed by mistake.
+    // Does not cache a Map or Set by identity: it cannot be frozen, so it may have been modified by mistake.
     if (Object.isFrozen(lockedValue)) this.#handedOut.set(lockedValue, this.#values.length - 1)
     return this.#values.length - 1
   }
 
-  /** A new object: what was handed in may be a part of something that its owner still changes. */
+  /** Returns a frozen copy, because the argument may be part of a value that its owner still modifies. */
   #lock(value: object): object {
     if (Array.isArray(value)) return Object.freeze(value.map(item => this.shared(item)))
     if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, this.shared(item)]))
@@ -72,7 +74,7 @@ function textWith(value: unknown, textOfObject: (value: object) => string): stri
   }
 }
 
-/** One level of a value, with the texts of its parts. */
+/** Serializes one level of a value, using `textOf` for its parts. */
 function structureOf(value: object, textOf: (part: unknown) => string): string {
   if (Array.isArray(value)) {
     let text = '['
@@ -93,8 +95,8 @@ const hexOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView) =>
   `B${Buffer.from(buffer, byteOffset, byteLength).toString('hex')}`
 
 /**
- * A copy that may be changed, but for the properties named in `shared`. Bytes are opaque to the cores and stay shared too;
- * everything else is new.
+ * Returns a mutable deep copy. The properties named in `shared` are not copied, and neither are byte arrays, which are
+ * opaque to the cores.
  */
 export function copyOf<T>(value: T, shared: ReadonlySet<string> = new Set()): T {
   return (typeof value === 'object' && value !== null ? copyOfObject(value, shared) : value) as T

@@ -1,6 +1,6 @@
 /**
- * Where a configuration begins when it does not begin with empty disks: a cluster that has been led to some point without
- * faults. Every message arrives at once and every write is durable at once, unless a step says otherwise.
+ * Builds the initial state for configurations that do not start with empty disks, by driving a cluster to some point
+ * without faults. Messages arrive and writes become durable immediately, unless a step says otherwise.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -20,20 +20,20 @@ import {
 export interface RaftCluster {
   readonly nodes: RaftNode[]
   readonly notes: RaftNote[]
-  /** Nodes that nothing reaches and nothing leaves. */
+  /** Partitioned nodes, which neither send nor receive messages. */
   readonly cutOff: Set<number>
-  /** What was sent to them last. */
+  /** The messages that the last step sent to partitioned nodes. */
   undelivered: Message[]
 }
 
-/** More than any of these clusters has to say. */
+/** More deliveries than any of these clusters needs to become idle. */
 const deliveriesMax = 10_000
 
 export function clusterOf(nodes: RaftNode[]): RaftCluster {
   return { nodes, notes: [], cutOff: new Set(), undelivered: [] }
 }
 
-/** A member campaigns; it leads when all is quiet. */
+/** Makes a member campaign, and runs the cluster until it is idle with that member as leader. */
 export function elect(cluster: RaftCluster, id: number): void {
   const node = nodeOf(cluster, id)
   run(cluster, node, waitForTimer)
@@ -44,7 +44,7 @@ export function feed(cluster: RaftCluster, id: number, event: RaftEvent): void {
   run(cluster, nodeOf(cluster, id), turn => take(turn, event))
 }
 
-/** As often as an election and a quorum check need, so that everybody knows what is committed. */
+/** Makes the leader send a round of heartbeats, so that all members learn the commit index. */
 export function beat(cluster: RaftCluster, id: number): void {
   run(cluster, nodeOf(cluster, id), waitForTimer)
 }

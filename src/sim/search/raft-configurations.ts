@@ -1,6 +1,6 @@
 /**
- * What is searched of Raft, each configuration to completion: together they cover elections, replication, what only shows over
- * four terms, snapshots, reads, changes of members, handing over and pre-votes.
+ * The configurations of the Raft search, each searched to completion. Together they cover elections, replication, bugs
+ * that need four terms, snapshots, reads, membership changes, leadership transfer and pre-votes.
  */
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import type { Membership } from '../../raft/membership.ts'
@@ -24,7 +24,7 @@ function emptyNodes(...ids: readonly number[]): RaftNode[] {
   return ids.map(id => startNode(memberOf(id), voters(...ids), emptyDisk))
 }
 
-/** Three members of which the first leads term 1; its no-op is committed, and everybody knows. */
+/** A cluster whose first member leads term 1. Its no-op entry is committed, and all members know that. */
 function ledCluster(...ids: readonly number[]): RaftCluster {
   const cluster = clusterOf(emptyNodes(...ids))
   elect(cluster, ids[0]!)
@@ -88,7 +88,10 @@ const replication: RaftConfiguration = {
   preVote: 'granted',
 }
 
-/** What the first leader wrote is on its own disk only, and so is the second's no-op, which is less; the third has nothing. */
+/**
+ * An initial state after two terms. The first leader's two entries are only on its own disk, and so is the second
+ * leader's single no-op. The third member has no entries.
+ */
 function twoTermsLater(): RaftBeginning {
   const entry = (term: number, index: number): RaftEntry => ({
     term: term as Term,
@@ -130,7 +133,10 @@ const olderTerm: RaftConfiguration = {
   loses: ['stale', 'refusals', 'known'],
 }
 
-/** The third member led term 1 and wrote more than it could send; the first leads term 2 and has compacted its log. */
+/**
+ * The third member led term 1 and appended entries that it could not send. The first member leads term 2 and has
+ * compacted its log.
+ */
 function laggingCluster(): RaftCluster {
   const cluster = ledCluster(3, 1, 2)
   cluster.cutOff.add(3)
@@ -201,7 +207,7 @@ const reads: RaftConfiguration = {
   loses: ['stale', 'refusals', 'known'],
 }
 
-/** Four voters; the leader of term 1 is cut off when it begins to remove the fourth. */
+/** Four voters. The leader of term 1 is partitioned just as it starts to remove the fourth. */
 function halfRemoved(): RaftCluster {
   const cluster = ledCluster(1, 2, 3, 4)
   cluster.cutOff.add(1)
@@ -255,7 +261,7 @@ const growth: RaftConfiguration = {
   loses: ['stale', 'refusals', 'known'],
 }
 
-/** Three voters, and a fourth member that only learns. */
+/** Three voters and one learner. */
 function learning(): RaftCluster {
   const cluster = ledCluster(1, 2, 3)
   cluster.nodes.push(startNode(memberOf(4), [], emptyDisk))

@@ -1,9 +1,10 @@
 /**
- * The search of Raft: the very core of src/raft with its disk, three members or four, every order of deliveries, of writes that
- * become durable and of the node's own events. Messages stay in flight for ever, so each may come late, again, or never.
+ * The model for the Raft search: three or four members, each with the production core of src/raft and a model disk. The
+ * search explores every order of deliveries, write completions and node events. Messages stay in flight forever, so
+ * each may arrive late, repeatedly or never.
  *
- * What each configuration leaves out, it says in its `limits`; what all leave out: the clock (see raft-node.ts), and entries of
- * more than a few bytes. The configurations are in raft-configurations.ts.
+ * Each configuration (raft-configurations.ts) lists its omissions in `limits`. All of them omit the clock (see
+ * raft-node.ts) and entries of more than a few bytes.
  */
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -36,7 +37,7 @@ import {
   wordsOfLog,
 } from './raft-node.ts'
 
-/** How often each of these may happen in a run; what is left out does not happen at all. */
+/** How often each kind of event may happen in a run. An omitted kind never happens. */
 export interface Budgets {
   readonly crash?: number
   readonly propose?: number
@@ -45,9 +46,9 @@ export interface Budgets {
   readonly change?: number
   readonly snapshot?: number
   readonly transfer?: number
-  /** A node comes back with an empty disk, which is another one, and with nobody to name it as a member. */
+  /** A node restarts with an empty disk. It has a new disk id, which no membership names. */
   readonly wipe?: number
-  /** A leader finds that it has not heard a quorum. */
+  /** A leader finds that it has not heard from a quorum, and steps down. */
   readonly depose?: number
 }
 
@@ -59,31 +60,39 @@ export interface RaftConfiguration {
   readonly limits: readonly string[]
   readonly begin: () => RaftBeginning
   readonly budgets: Budgets
-  /** Nobody campaigns for a term above this one. */
+  /** No member campaigns for a term above this one. */
   readonly termMax: number
-  /** Whose election timers run out; without it, everybody's. */
+  /** The members whose election timers may expire. Defaults to all. */
   readonly campaigners?: readonly number[]
-  /** `granted`: whoever asks for pre-votes gets them at once; they promise nothing, so this is the harder case. */
+  /** With `granted`, every pre-vote is granted immediately. Pre-votes guarantee nothing, so this is the harder case. */
   readonly preVote: 'real' | 'granted'
-  /** Changes that a leader may be asked for. */
+  /** The membership changes that may be requested of a leader. */
   readonly changes?: readonly MembershipChange[]
   /**
-   * Messages that are always lost, which makes for far fewer states: those of a term that the receiver's disk has left behind
-   * (they would only tell the sender so), refused votes (they would only end a campaign early), what says again to its receiver
-   * what it has acted on (it matters to one that forgot by a crash), appends.
+   * Kinds of message that are always lost, which greatly reduces the number of states:
+   *
+   * - `stale`: messages of a term below the receiver's durable term. They would only inform the sender of the newer
+   *   term.
+   * - `refusals`: rejected votes. They would only end a campaign early.
+   * - `known`: messages that repeat what the receiver has already acted on. They matter only to a receiver that forgot
+   *   it in a crash.
+   * - `appends`: all append messages.
    */
   readonly loses?: readonly ('stale' | 'refusals' | 'known' | 'appends')[]
-  /** Whose writes may become durable late or never; without it, everybody's. The others' are durable at once. */
+  /**
+   * The members whose writes may become durable late or never. Defaults to all. Other members' writes are durable
+   * immediately.
+   */
   readonly lateWriters?: readonly number[]
-  /** The nodes start alike, so the first one to campaign may as well be the first one. */
+  /** Whether all nodes start alike. By symmetry, the first campaign can then be assigned to the first node. */
   readonly isSymmetric?: boolean
 }
 
 export interface RaftBeginning {
   readonly nodes: readonly RaftNode[]
-  /** What happened before. */
+  /** Notes about what happened before the initial state. */
   readonly history?: readonly RaftNote[]
-  /** In flight. */
+  /** The messages in flight in the initial state. */
   readonly messages?: readonly Message[]
 }
 
@@ -96,15 +105,17 @@ export type RaftModelEvent =
 
 export interface RaftEnv {
   readonly left: Budgets
-  /** Who came to lead each term. */
+  /** The leader of each term. */
   readonly leaders: Readonly<Record<number, NodeId>>
-  /** What is committed, and in which term that was seen first, which is at its leader. */
+  /**
+   * The committed entries, each with the term in which it was first seen committed. The leader always sees that first.
+   */
   readonly ledger: readonly { readonly word: string; readonly term: number }[]
-  /** Somebody has campaigned. */
+  /** Whether any member has campaigned. */
   readonly hasBegun: boolean
 }
 
-/** What is only ever replaced. */
+/** The keys of values that are replaced and never modified in place, so that states can share them. */
 const replaced: ReadonlySet<string> = new Set([
   'settings',
   'self',
@@ -118,7 +129,10 @@ const replaced: ReadonlySet<string> = new Set([
   'initialMembership',
 ])
 
-/** On a walk a candidate mostly gets its answers, and a crash leaves something to be lost. */
+/**
+ * Event weights for random walks. They are low, so that a candidate usually gets its responses and a crash has state to
+ * lose.
+ */
 const likelihoods: Partial<Record<RaftModelEvent['kind'], number>> = {
   timeout: 0.05,
   depose: 0.02,
@@ -226,12 +240,18 @@ function isLost({ loses = [] }: RaftConfiguration, message: Message): boolean {
   return (loses.includes('refusals') && isRefusal(message)) || (loses.includes('appends') && message.type === 'append')
 }
 
-/** Of a term below one that the receiver has on its disk, and so will never be in again. */
+/**
+ * Whether the message's term is below the receiver's durable term, so that the receiver can never be in that term
+ * again.
+ */
 function isOfThePast({ disk }: RaftNode, { type, term }: Message): boolean {
   return type !== 'preVote' && type !== 'preVoteReply' && term < disk.hardState.term
 }
 
-/** Acknowledged long ago, or a known acknowledgement. */
+/**
+ * Whether the message is an append that the receiver has already acknowledged, or a response that the leader already
+ * knows.
+ */
 function isKnown({ core, disk }: RaftNode, message: Message): boolean {
   if (message.term !== core.term || disk.hardState.term !== core.term) return false
   if (message.type === 'append') {
@@ -286,7 +306,7 @@ function act(configuration: RaftConfiguration, node: RaftNode, event: RaftModelE
 
 const otherDisk = ({ nodeId, diskId }: Member): Member => ({ nodeId, diskId: `${diskId}x` as Member['diskId'] })
 
-/** The pre-votes of an election, granted before anything else happens. */
+/** Starts an election in which all pre-votes are granted before anything else happens. */
 function campaignAtOnce(at: Turn): void {
   const { core } = at.node
   waitForTimer(at)
@@ -300,12 +320,12 @@ function campaignAtOnce(at: Turn): void {
   }
 }
 
-/** So many ticks without an answer that a leader gives up. */
+/** Ticks a leader, without any responses, until it steps down. */
 function loseQuorum(at: Turn): void {
   for (let ticks = 0; ticks <= settings.electionTicks && at.node.core.role === 'leader'; ticks++) {
     take(at, { type: 'tick', electionTicks: settings.electionTicks * 2 - 1 })
   }
-  // What the leader said while it lost its quorum is what heartbeats are for; here it is lost.
+  // Drops the messages that the leader sent meanwhile. The `heartbeat` event covers those.
   at.sends.length = 0
 }
 
@@ -348,7 +368,10 @@ function committed(env: RaftEnv, { term, from, words }: Extract<RaftNote, { kind
   return { ...env, ledger }
 }
 
-/** Of a term that is over here for ever, or an answer to what the node has stopped asking in this term, or too late for a vote. */
+/**
+ * Whether the message can no longer affect the node: its term is over for good, it responds to a request that the node
+ * no longer pursues in this term, or it requests a vote that is already cast.
+ */
 function isSpent({ loses = [] }: RaftConfiguration, node: RaftNode, message: Message): boolean {
   const { core, disk } = node
   if (isOfThePast(node, message)) return true
@@ -390,7 +413,7 @@ const wordsOf = ({ ledger }: RaftEnv, count: number) => ledger.slice(0, count).m
 const isEqual = (one: readonly string[], other: readonly string[]) =>
   one.length === other.length && one.every((word, at) => word === other[at])
 
-/** Log matching: the same term at an index, the same log up to there. */
+/** Log matching: if two logs have the same term at an index, they are identical up to that index. */
 function checkPair(one: RaftNode, other: RaftNode): void {
   const [a, b] = [wordsOfLog(one), wordsOfLog(other)]
   let at = Math.min(a.length, b.length) - 1
@@ -400,7 +423,10 @@ function checkPair(one: RaftNode, other: RaftNode): void {
 
 const termOfWord = (word: string) => word.slice(0, word.indexOf(':'))
 
-/** What is committed is on the disks of a majority of those who are voters by what is committed; a wiped disk is excused. */
+/**
+ * Checks that every committed entry is on the disks of a majority of the voters in the committed membership. A wiped
+ * disk is excused.
+ */
 function checkAll(budgets: Budgets, firstSeats: string, nodes: readonly RaftNode[], env: RaftEnv): void {
   const voters = votersOf(env.ledger.reduce((seats, { word }) => seatsOfWord(word) ?? seats, firstSeats))
   const wiped = (budgets.wipe ?? 0) - (env.left.wipe ?? 0)

@@ -1,6 +1,7 @@
 /**
- * Planted bugs of the Raft core, one per rule that keeps it safe; most are somebody's real one. What is only about progress
- * (pre-votes under a one-way partition, a removed leader that goes on leading) is the simulator's and the recorded scripts'.
+ * Planted bugs of the Raft core, one for each safety rule. Most have occurred in real implementations. Liveness bugs
+ * (pre-votes under a one-way partition, a removed leader that keeps leading) are left to the simulator and the recorded
+ * scripts.
  */
 import type { SearchMutant } from './search-mutant.ts'
 

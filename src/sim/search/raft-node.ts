@@ -1,12 +1,16 @@
 /**
- * A member as the search of Raft has it: the core, its disk, the writes and the messages that wait for the disk, and a state
- * machine that remembers what it was given. It does with effects what a driver does, in their order, and watches what no driver
- * can: that nothing is handed out before it is durable here, and everything once and in order.
+ * A member in the Raft search: the core, its disk, the writes and messages that wait for the disk, and a state machine
+ * that records the entries it applies. It performs effects in order, as a driver does. It also checks what a driver
+ * cannot: each entry is applied once, in order, and only after it is locally durable.
  *
- * Two things are in a normal form, so that states which differ in nothing that matters are one state. Writes are counted from
- * the last durable one, as the core only compares them. And no clock is ahead: a follower has just stopped believing in a
- * leader, a leader has just checked its quorum, and is about to give up handing over. What a belief in a leader would do, ignore a candidate, is the same as the loss
- * of its message; so nothing that can go wrong is left out by this.
+ * Two things are normalized, so that equivalent states merge:
+ *
+ * - Write numbers are relative to the last durable write, because the core only compares them.
+ * - Timers are reset. A follower has just stopped trusting its leader. A leader has just checked its quorum, and is
+ *   about to abort any leadership transfer.
+ *
+ * This hides no bug. A follower that still trusted its leader would only ignore a candidate, which equals the loss of
+ * that candidate's message.
  */
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -21,11 +25,11 @@ export interface RaftNode {
   core: Raft
   readonly initialMembership: Membership
   disk: RaftDisk
-  /** Given out by the core and not durable yet, oldest first. */
+  /** Writes that the core has issued and that are not yet durable, oldest first. */
   pending: PendingWrite[]
-  /** Sends that wait for a write. */
+  /** Messages that are held until a write is durable. */
   held: HeldSend[]
-  /** What the state machine was given: a word per entry. */
+  /** The entries that the state machine has applied, each encoded by `wordOf`. */
   applied: string[]
 }
 
@@ -40,18 +44,18 @@ type PendingWrite = Extract<Effect, { readonly do: 'persist' | 'saveSnapshot' }>
 interface HeldSend {
   readonly message: Message
   readonly after: number
-  /** Orders them: in which order they came to be held makes no difference. */
+  /** The sort key. Held messages are sorted, because the order in which they were held is irrelevant. */
   readonly text: string
 }
 
-/** What the environment hears of a step. */
+/** What a step reports to the environment. */
 export type RaftNote =
   | { readonly kind: 'spent'; readonly budget: string }
   | { readonly kind: 'leads'; readonly nodeId: NodeId; readonly term: Term; readonly log: readonly string[] }
   | { readonly kind: 'committed'; readonly term: Term; readonly from: number; readonly words: readonly string[] }
   | { readonly kind: 'read'; readonly token: number; readonly index: LogIndex }
 
-/** One step of a node while it runs. */
+/** The context of one step of a node. */
 export interface Turn {
   readonly node: RaftNode
   readonly sends: Message[]
@@ -63,41 +67,44 @@ export const settings: RaftSettings = {
   heartbeatTicks: 1,
   inflightMessagesMax: 4,
   inflightBytesMax: 1 << 20,
-  // One entry per append: more ways to come half through.
+  // One entry per append, which gives more ways for replication to stop halfway.
   appendBytesMax: 1,
   uncommittedBytesMax: 1 << 20,
-  // The snapshots of these states go in two or three chunks.
+  // Splits the snapshots of these small states into two or three chunks.
   snapshotChunkBytes: 64,
   trailingEntries: 0,
   waitingReadsMax: 4,
 }
 
-/** The longest draw, so that the moment of doubt and the end of patience are apart. */
+/**
+ * The longest randomized election timeout, so that a follower stops trusting its leader at an earlier tick than the one
+ * at which it campaigns.
+ */
 const electionTicks = settings.electionTicks * 2 - 1
 
 export const memberOf = (id: number): Member => ({ nodeId: id as NodeId, diskId: `d${id}` as Member['diskId'] })
 
 export const emptyDisk: RaftDisk = { hardState: { term: 0 as Term, votedFor: null }, snapshot: null, entries: [] }
 
-/** What an entry says, in a word: its term and what it carries. */
+/** Encodes an entry as a short string (a "word") of its term and contents. */
 export function wordOf({ term, type, data }: RaftEntry): string {
   if (type === entryTypes.noop) return `${term}:`
   if (type === entryTypes.command) return `${term}:${data.toString('latin1')}`
   return `${term}:${seatsOf(decodeMembership(data))}`
 }
 
-/** Members in a word. */
+/** Encodes a membership as a string. */
 export const seatsOf = (membership: Membership): string =>
   membership.map(seat => `${seat.role}=${diskOf(seat)}`).join('+')
 
-/** The members that an entry names; null for any other entry. */
+/** Extracts the encoded membership from the word of a membership entry. Returns null for any other entry. */
 export const seatsOfWord = (word: string): string | null =>
   word.includes('=') ? word.slice(word.indexOf(':') + 1) : null
 
-/** A node with its disk, in a word. */
+/** Encodes a member's node id and disk id as a string. */
 export const diskOf = ({ nodeId, diskId }: Member): string => `${nodeId}/${diskId}`
 
-/** The voters among such members. */
+/** The voters in an encoded membership. */
 export function votersOf(seats: string): readonly string[] {
   return seats.split('+').flatMap(seat => (seat.startsWith('voter=') ? [seat.slice('voter='.length)] : []))
 }
@@ -114,7 +121,7 @@ export function startNode(self: Member, initialMembership: Membership, disk: Raf
   return settled(node)
 }
 
-/** The disk keeps the first so many of the pending writes; all else is gone. */
+/** Restarts a node after a crash in which the disk keeps only the first `writesKept` pending writes. */
 export function crashAndRestart(node: RaftNode, writesKept: number): RaftNode {
   const disk = node.pending.slice(0, writesKept).reduce(written, node.disk)
   return startNode(node.core.self, node.initialMembership, disk)
@@ -124,7 +131,7 @@ export function startTurn(node: RaftNode): Turn {
   return { node, sends: [], notes: [] }
 }
 
-/** Lets the core take an event and does what it wants done. */
+/** Passes an event to the core and performs the resulting effects. */
 export function take(turn: Turn, event: RaftEvent): void {
   const { node } = turn
   const before = { commit: node.core.commit, isLeader: node.core.role === 'leader', term: node.core.term }
@@ -151,7 +158,7 @@ export function completeWrite(turn: Turn): void {
   take(turn, { type: 'persisted', write: write.write })
 }
 
-/** Ticks until the core does something. */
+/** Ticks until the core changes its role or term, or sends a message. */
 export function waitForTimer(turn: Turn): void {
   for (let ticks = 0; ticks <= electionTicks; ticks++) {
     const { role, term } = turn.node.core
@@ -161,7 +168,10 @@ export function waitForTimer(turn: Turn): void {
   }
 }
 
-/** Holds a message until a write is durable. Said twice it goes out with the earlier of the writes: what goes out stays out. */
+/**
+ * Holds a message until write `after` is durable. A duplicate is released once, with the earlier write, because a sent
+ * message stays in flight forever.
+ */
 function hold(node: RaftNode, message: Message, after: number): void {
   const text = JSON.stringify(message)
   const place = node.held.findIndex(other => other.text >= text)
@@ -170,7 +180,7 @@ function hold(node: RaftNode, message: Message, after: number): void {
   else if (node.held[place]!.after > after) node.held[place] = { message, after, text }
 }
 
-/** The normal form; see the head of this file. */
+/** Normalizes the node's state, as described at the top of this file. */
 export function settled(node: RaftNode): RaftNode {
   const { core } = node
   const { writes, log } = core
@@ -230,8 +240,8 @@ function perform(turn: Turn, effect: Effect): void {
 const lastWrite = ({ pending, core }: RaftNode) => pending.at(-1)?.write ?? core.writes.durable
 
 /**
- * A vote that goes out is on the disk, be it for oneself or for another. Together with what `written` demands this is one vote
- * per term and disk, whatever happens in between.
+ * Sends a message, and checks that a vote, for the node itself or another, is durable first. With the check in
+ * `written`, this ensures one vote per term and disk, whatever happens in between.
  */
 function release({ node, sends }: Turn, message: Message): void {
   const candidate = message.type === 'vote' ? node.core.self : message.to
@@ -268,7 +278,7 @@ function durableEntry(disk: RaftDisk, index: number): RaftEntry | undefined {
   return disk.entries.find(entry => entry.index === index)
 }
 
-/** The whole log in words, with what the snapshot stands for. */
+/** The whole log as words, including the entries that the snapshot covers. */
 export function wordsOfLog({ core }: RaftNode): readonly string[] {
   const snapshot = core.snapshot === null ? [] : wordsOf(core.snapshot).slice(0, core.log.beforeIndex)
   return [...snapshot, ...core.log.entries.map(wordOf)]
@@ -279,7 +289,7 @@ export function wordsOfDisk({ snapshot, entries }: RaftDisk): readonly string[] 
   return [...(snapshot === null ? [] : wordsOf(snapshot).slice(0, first - 1)), ...entries.map(wordOf)]
 }
 
-/** A state machine's snapshot is the words that it was given. */
+/** Encodes a state machine's snapshot, which consists of the words that it has applied. */
 export const snapshotData = (applied: readonly string[]): Buffer => Buffer.from(applied.join(' '), 'latin1')
 
 const wordsOf = ({ data }: Snapshot): string[] => (data.length === 0 ? [] : data.toString('latin1').split(' '))
@@ -297,7 +307,7 @@ function written(disk: RaftDisk, write: PendingWrite): RaftDisk {
   return { ...disk, hardState: write.hardState ?? disk.hardState, entries: [...kept, ...write.entries] }
 }
 
-/** What the disk will hold when nothing more is lost. */
+/** What the disk will hold if all pending writes complete. */
 export function diskWhenDone({ disk, pending }: RaftNode): RaftDisk {
   return pending.reduce(written, disk)
 }

@@ -1,6 +1,6 @@
 /**
- * What random walks go through besides the configurations of the search: everything that can happen, for eight terms. Far too
- * much to be searched to an end.
+ * Extra configurations for random walks, with every kind of event over eight terms. They are far too large for an
+ * exhaustive search.
  */
 import type { Membership } from '../../raft/membership.ts'
 import { type RaftConfiguration, raftModel } from './raft-model.ts'

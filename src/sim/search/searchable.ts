@@ -1,4 +1,4 @@
-/** A model with its types closed in: what the command line and the planted bugs handle. */
+/** A model with its type parameters hidden, for use by the command line and the planted bugs. */
 import { type SearchLimits, type SearchResult, search } from './engine.ts'
 import type { Model } from './model.ts'
 import { sentenceOf } from './violation.ts'
@@ -16,7 +16,7 @@ export function searchable<Node, Message, Event, Note, Env>(model: Model<Node, M
   return searchableLater(model, () => model)
 }
 
-/** A model that is made when it is searched: what it costs to make, and what breaks on the way, belongs to the search. */
+/** Builds the model lazily, so that the cost of building it and any exception it throws count as part of the search. */
 export function searchableLater<Node, Message, Event, Note, Env>(
   { name, title, limits }: Pick<Searchable, 'name' | 'title' | 'limits'>,
   make: () => Model<Node, Message, Event, Note, Env>,
@@ -36,7 +36,7 @@ export function searchableLater<Node, Message, Event, Note, Env>(
   }
 }
 
-/** What is broken so badly that it does not get as far as the initial state. */
+/** The result for a model that throws before it reaches its initial state. */
 function brokenAtOnce(model: string, error: unknown): SearchResult {
   const violation = { sentence: sentenceOf(error), trace: [], state: [] }
   const nothing = {

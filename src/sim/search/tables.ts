@@ -1,17 +1,17 @@
 /**
- * Hash tables of small integers, packed into typed arrays: tens of bytes per entry where a Map of strings takes hundreds.
- * Both only grow; an entry's number never changes.
+ * Hash tables of small integers, packed into typed arrays. An entry takes tens of bytes, where a Map of strings takes
+ * hundreds. The tables only grow, and an entry's id never changes.
  */
 import { invariant } from '../../base/invariant.ts'
 
 const emptySlot = -1
 
-/** Rows of integers, each stored once and known by its number from then on. */
+/** Interns rows of integers: each distinct row is stored once and gets an id. */
 export class RowTable {
   /** Each row: its length, then its integers. */
   #ints = new Int32Array(1 << 12)
   #used = 0
-  /** Where the row of a number begins. */
+  /** The start of each row in `#ints`, by id. */
   #starts = new Float64Array(1 << 8)
   #slots = new Int32Array(1 << 10).fill(emptySlot)
   #count = 0
@@ -24,7 +24,7 @@ export class RowTable {
     return this.#ints.byteLength + this.#starts.byteLength + this.#slots.byteLength
   }
 
-  /** The number of the row `ints[0, length)`: an old one if the row is known, else `count` as it was. */
+  /** Returns the id of the row `ints[0, length)`. A new row gets the previous value of `count`. */
   intern(ints: Int32Array, length: number): number {
     const mask = this.#slots.length - 1
     let slot = hashOf(ints, 0, length) & mask
@@ -40,7 +40,7 @@ export class RowTable {
     return id
   }
 
-  /** Copies a row to the front of `into`; its length. */
+  /** Copies a row to the front of `into`, and returns its length. */
   read(id: number, into: Int32Array): number {
     const start = this.#starts[id]!
     const length = this.#ints[start]!
@@ -92,7 +92,7 @@ export class PairMap {
     return this.#ints.byteLength
   }
 
-  /** The value of a pair, -1 when it has none. */
+  /** Returns the pair's value, or -1 if it has none. */
   get(a: number, b: number): number {
     let slot = hashOfPair(a, b) & this.#mask
     for (;;) {
@@ -130,7 +130,7 @@ export class PairMap {
   }
 }
 
-/** A list of integers that grows without a copy of each. */
+/** A growable list of integers, packed into a typed array. */
 export class IntList {
   #ints = new Int32Array(1 << 10)
   #count = 0

@@ -1,13 +1,13 @@
 /**
- * The model, in numbers: every distinct node state, message, event, environment and list of notes gets one, and every step
- * is taken once per distinct pair of numbers. The search above this file handles integers only.
+ * Maps a model to integers. Every distinct node state, message, event, environment and list of notes gets an id, and
+ * each step is executed once per distinct pair of ids. The search engine handles only these integers.
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Model, Step } from './model.ts'
 import { copyOf, SharedValues } from './plain-data.ts'
 import { PairMap, RowTable } from './tables.ts'
 
-/** Values by number and numbers by text. */
+/** Interns values: it finds a value by its id, and an id by the value's canonical text. */
 class Interned<T> {
   readonly values: T[] = []
   readonly #ids = new Map<string, number>()
@@ -31,12 +31,12 @@ class Interned<T> {
   }
 }
 
-/** What a step comes to. */
+/** The result of a step. */
 export interface Outcome {
   readonly node: number
-  /** Message numbers, ascending, each as often as it is sent. */
+  /** The ids of the sent messages in ascending order, each as often as it is sent. */
   readonly sends: readonly number[]
-  /** A number of a list of notes; -1 for none. */
+  /** The id of the step's list of notes, or -1 if it has none. */
   readonly notes: number
 }
 
@@ -52,9 +52,9 @@ export class Transitions<Node, Message, Event, Note, Env> {
   readonly envs = new Interned<Env>(this.#shared)
   readonly #notes = new Interned<readonly Note[]>(this.#shared)
   readonly outcomes: Outcome[] = [{ node: -1, sends: [], notes: -1 }]
-  /** Of each message, the index of its receiver; -1 for nobody. */
+  /** The receiver's node index for each message id, or -1 if the message is never delivered. */
   readonly receivers: number[] = []
-  /** How many distinct node states show what `sights` names. */
+  /** For each name that `Model.sights` returns, the number of distinct node states that have it. */
   readonly sights = new Map<string, number>()
   steps = 0
 
@@ -62,13 +62,16 @@ export class Transitions<Node, Message, Event, Note, Env> {
   readonly #acted = new PairMap()
   readonly #observed = new PairMap()
   readonly #spent = new PairMap()
-  /** Of each node index, because two nodes may be in equal states and yet differ in what they may do. */
+  /** One cache for each node index, because two nodes in equal states may have different events enabled. */
   readonly #enabled: readonly PairMap[]
   readonly #urgent: readonly PairMap[]
   readonly #eventLists: (readonly number[])[] = []
   readonly #nodesChecked = new PairMap()
   readonly #pairsChecked = new PairMap()
-  /** Nodes and environment without the messages: many states differ in these only. */
+  /**
+   * The combinations of node states and environment that were already checked. Messages are left out, because many
+   * states differ only in those.
+   */
   readonly #rowsChecked = new RowTable()
   readonly #row: Int32Array
 
@@ -100,7 +103,7 @@ export class Transitions<Node, Message, Event, Note, Env> {
     return id
   }
 
-  /** Event numbers that are enabled at a node in an environment. */
+  /** Returns the ids of the events that are enabled at a node in an environment. */
   eventsAt(node: number, env: number, index: number): readonly number[] {
     const enabled = this.#enabled[index]!
     const known = enabled.get(node, env)
@@ -111,7 +114,7 @@ export class Transitions<Node, Message, Event, Note, Env> {
     return this.#eventLists.at(-1)!
   }
 
-  /** The first urgent event that is enabled at a node; -1 for none. */
+  /** Returns the first urgent event that is enabled at a node, or -1 if there is none. */
   urgentAt(node: number, env: number, index: number): number {
     const { isUrgent } = this.model
     if (isUrgent === undefined) return -1
@@ -163,7 +166,10 @@ export class Transitions<Node, Message, Event, Note, Env> {
     return spent
   }
 
-  /** Throws when what must hold of one node, or of two, does not. Each distinct combination is looked at once. */
+  /**
+   * Throws if an invariant of one node, of a pair or of all nodes is violated. Each distinct combination is checked
+   * once.
+   */
   check(nodes: Int32Array, count: number, env: number): void {
     const { checkNode, checkPair } = this.model
     for (let index = 0; index < count && checkNode !== undefined; index++) {

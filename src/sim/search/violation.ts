@@ -1,14 +1,17 @@
-/** What a search shows of something broken. */
+/** A violated invariant, with the trace that leads to it. */
 
 export interface Violation {
   readonly sentence: string
-  /** One line per action, from the initial state to the one that breaks the sentence. */
+  /** One line per action, from the initial state to the violation. */
   readonly trace: readonly string[]
   /** Each node and message of the last state. */
   readonly state: readonly string[]
 }
 
-/** An invariant says itself what does not hold; anything else that a core throws is a fault too, and says where. */
+/**
+ * Describes an exception. An invariant violation has its own message. Any other exception from a core is a bug too, and
+ * is reported with its location.
+ */
 export function sentenceOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   if (error.name === 'InvariantViolation') return error.message

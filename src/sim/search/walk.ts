@@ -1,6 +1,6 @@
 /**
- * Random walks through a model: deeper than a search to completion can go, and without its certainty. The same seed walks the
- * same way. What a walk shows broken is not a shortest trace.
+ * Random walks through a model. They go deeper than an exhaustive search can, but prove nothing. The same seed gives
+ * the same walks. The trace of a violation is not a shortest one.
  */
 import { Prng } from '../../base/prng.ts'
 import type { Model } from './model.ts'
@@ -22,25 +22,27 @@ export interface WalkResult {
   readonly sights: ReadonlyMap<string, number>
 }
 
-/** Distinct node states kept; beyond, the memory of steps is dropped and starts again. */
+/** Limit on the distinct node states kept. Beyond it, the cache of steps is discarded and rebuilt. */
 const nodeStatesMax = 200_000
 
-/** Actions between two looks for spent messages: to find them costs more than to draw one in vain. */
+/**
+ * The number of actions between two scans for spent messages. A scan costs more than drawing a spent message in vain.
+ */
 const forgetEvery = 16
 
-/** What may happen next, as far as it is not known yet whether it does anything. */
+/** A possible next action, which may turn out to have no effect. */
 interface Candidate {
   readonly index: number
-  /** What is delivered; null for an event of the node's own. */
+  /** The id of the message to deliver, or null for a node's own event. */
   readonly message: number | null
   readonly event: number
   readonly likelihood: number
 }
 
-/** How likely it is, against 1 for any other, that a message is delivered which has been before. */
+/** The weight of redelivering a message, where a first delivery has weight 1. */
 const repetition = 0.1
 
-/** A place on a walk; messages are numbers, as often as they are in flight. */
+/** The current state of a walk. `messages` has each message id as often as it is in flight. */
 interface Place {
   readonly nodes: Int32Array
   readonly messages: number[]
@@ -80,7 +82,7 @@ class Walk<Node, Message, Event, Note, Env> {
   readonly #transitions: Transitions<Node, Message, Event, Note, Env>
   readonly #random: Prng
   readonly #taken: Candidate[] = []
-  /** What is being tried or taken, told if it breaks. */
+  /** The action being attempted. It ends the trace if it throws. */
   #current: Candidate | null = null
   readonly #place: Place
   readonly #delivered = new Set<number>()
@@ -115,7 +117,7 @@ class Walk<Node, Message, Event, Note, Env> {
     this.#transitions.check(this.#place.nodes, this.#place.nodes.length, this.#place.env)
   }
 
-  /** Takes one of the things that can happen; false when nothing can. */
+  /** Executes one random enabled action. Returns false if there is none. */
   #move(): boolean {
     const candidates = this.#urgent() ?? [...this.#events(), ...this.#deliveries()]
     while (candidates.length > 0) {
@@ -163,7 +165,7 @@ class Walk<Node, Message, Event, Note, Env> {
     }
   }
 
-  /** False when it comes to nothing. */
+  /** Executes an action. Returns false if it has no effect. */
   #take(candidate: Candidate): boolean {
     const { index, message, event } = candidate
     const place = this.#place

@@ -1,4 +1,4 @@
-/** What administrators do, and what is asked of everything at once while the clients rest. */
+/** The simulated administrator, and the verification of all partitions that runs while the clients are paused. */
 import type { Prng } from '../../base/prng.ts'
 import type { StoredBatch } from './batches.ts'
 import type { Partition, TopicPlan, Workload } from './workload.ts'
@@ -7,7 +7,7 @@ import type { Process } from './world.ts'
 export interface AdminHabits {
   readonly trims: boolean
   readonly deletesTopics: boolean
-  /** Lets topics grow, and changes configs of theirs that the checker need not know of. */
+  /** Whether it adds partitions to topics, and changes topic configs that do not affect the checker. */
   readonly changesTopics: boolean
   readonly clockJumpsMs: number
 }
@@ -37,7 +37,7 @@ async function trimSome(workload: Workload, prng: Prng, process: Process, partit
   await workload.trim(process, partition, before)
 }
 
-/** More than this a topic does not grow to, by much. */
+/** A topic stops growing once it has this many partitions. */
 const partitionsMax = 12
 
 async function changeTopic(workload: Workload, prng: Prng, process: Process, partition: Partition): Promise<void> {
@@ -61,8 +61,8 @@ async function replaceTopic(workload: Workload, prng: Prng, partition: Partition
 }
 
 /**
- * Reads everything there is and asks by time; false when the process ended meanwhile. Nobody else may be at work, except that
- * retention may move the log start, in which case it begins again.
+ * Reads all records and runs timestamp lookups. Returns false if the process ended meanwhile. No other client may be
+ * active. Retention may advance the log start offset, in which case that partition is read again.
  */
 export async function verifyAll(workload: Workload, prng: Prng): Promise<boolean> {
   for (const partition of [...workload.partitions]) {
@@ -87,7 +87,10 @@ function timesToAsk(workload: Workload, prng: Prng): (number | null)[] {
   return [null, 0, nowMs + 10_000, nowMs - prng.between(0, ranMs + 1), nowMs - prng.between(0, ranMs + 1)]
 }
 
-/** Returns the log start that it began at; null when there was nothing to read or no way to. */
+/**
+ * Reads a partition to its end, and returns the log start offset at which it began. Returns null if the partition is
+ * missing or cannot be read.
+ */
 async function drain(workload: Workload, process: Process, partition: Partition): Promise<number | null> {
   const { world } = workload
   for (let attempt = 0; attempt < 20; attempt++) {
@@ -110,10 +113,10 @@ interface Drained {
   readonly damaged: [number, number][]
 }
 
-/** An object store may be slow, or away for a time. */
+/** How long reads are retried, because the object store may be slow or temporarily unavailable. */
 const storeMsMax = 60_000
 
-/** Null when it must be tried again. */
+/** Reads the offsets from `start` to `end`. Returns null if the caller must retry. */
 async function readThrough(
   workload: Workload,
   process: Process,
@@ -146,9 +149,9 @@ async function readThrough(
       return null
     } else {
       const next = found.at(-1)?.end
-      // The checker has noted that nothing came; going on would never end.
+      // The read made no progress, which the checker has already recorded. Continuing would loop forever.
       if (next === undefined || next <= at) return { batches, damaged: [...damaged, [at, end]] }
-      // Behind damage a batch may come that began before it, whole.
+      // After a corrupt range, a read may return a whole batch that began earlier and was already collected.
       for (const batch of found) if (batch.base !== batches.at(-1)?.base) batches.push(batch)
       at = next
     }

@@ -24,12 +24,15 @@ export const anomalyKinds = [
 
 export type AnomalyKind = (typeof anomalyKinds)[number] | GroupAnomalyKind
 
-/** The world as far as all partitions share it. */
+/** State that the oracles of all partitions share. */
 export interface Surroundings {
-  /** The latest that any wall clock has shown. */
+  /** The latest time that any wall clock has shown. */
   maxWallMs: number
   rotten: boolean
-  /** The node said so: the end of a partition may be lost, as long as nothing else is put in its place. */
+  /**
+   * Whether the node has reported corruption. The end of a partition may then be lost, as long as its offsets are not
+   * reused.
+   */
   damageReported: boolean
   syncFailed: boolean
   report(kind: AnomalyKind, text: string): void

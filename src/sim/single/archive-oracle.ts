@@ -1,11 +1,15 @@
 /**
- * What must hold of the object store while a node works with it: asked of the store itself and of the metadata, not of the code that
- * uploads and deletes.
+ * Checks the invariants of tiered storage while a node uses it. The checks inspect the object store and the metadata
+ * directly, independently of the code that uploads and deletes.
  *
- * A1 Named exists: what a record, or the newest copy of the metadata, names lies in the store.
- * A2 Covered stays: the archived stretch of a segment only grows, until the log start passes it or its topic disables tiered storage.
- * A3 No last copy: a segment without copies on disks is archived whole, and a copy of the metadata in the store says so.
- * (A6, one name for one content, is the simulated store's own business. The others show in what clients read.)
+ * - A1 Named exists: every object that a segment's record or the newest metadata snapshot names is in the store.
+ * - A2 Covered stays: the uploaded range of a segment only grows, until the log start offset passes it or its topic
+ *   disables tiered storage.
+ * - A3 No last copy: a segment without replicas on disk is fully uploaded, and a metadata snapshot in the store says
+ *   so.
+ *
+ * The simulated store itself checks A6 (one key never has two contents). The other invariants show in what clients
+ * read.
  */
 
 import { ropeOf } from '../../base/rope.ts'
@@ -19,35 +23,35 @@ import { decodeClusterCopy } from '../../objects/metadata-snapshot.ts'
 import type { SimulatedBucket } from '../fakes/object-store.ts'
 import type { Scheduler } from '../fakes/scheduler.ts'
 
-/** One node, or a cluster. */
+/** What the oracle needs from a simulation of one node or of a cluster. */
 export interface ArchiveGround {
   readonly bucket: SimulatedBucket | null
   readonly scheduler: Scheduler
-  /** Null while there is no metadata to look at. */
+  /** Null while no metadata is available. */
   readonly process: { readonly node: { readonly metadata: () => Metadata } } | null
   count(what: string): void
   broken(kind: string, text: string): void
 }
 
 const quietLooks = 50
-/** Three that stay, and one that has just been put. */
+/** Limit on metadata snapshots in the store: three that are retained, and one that has just been put. */
 const copiesMax = 4
 
 export interface ObjectOfRecord {
   readonly key: string
   readonly partition: string
   readonly records: readonly [number, number]
-  /** Its records have a copy there. */
+  /** Whether its records also have a replica on disk. */
   readonly isOnDisk: boolean
 }
 
 export class ArchiveOracle {
-  /** What a restore elsewhere began with, while the node goes on: A1 holds for that, too. */
+  /** The metadata from which another node was restored while this node keeps running. A1 must hold for it too. */
   heir: Metadata | null = null
   readonly #world: ArchiveGround
-  /** By segment. */
+  /** The end of the uploaded range, by segment id. */
   readonly #covered = new Map<number, number>()
-  /** At the last look. */
+  /** The version of each topic at the previous check. */
   readonly #topicVersions = new Map<string, number>()
   readonly #restored = new Set<number>()
   #newestKey = ''
@@ -57,7 +61,7 @@ export class ArchiveOracle {
     this.#world = world
   }
 
-  /** Looks again and again, for as long as the run goes on; while nothing seems to change, once in a while. */
+  /** Runs the checks periodically until the run ends, and less often while nothing seems to change. */
   watch(everyMs: number): void {
     let seen = ''
     let passedOver = 0
@@ -72,7 +76,10 @@ export class ArchiveOracle {
     this.#world.scheduler.after(everyMs, look)
   }
 
-  /** All disks were lost: what is in the store needed no copy of the metadata to be the last. */
+  /**
+   * Call this after all disks were lost and restored. It exempts the existing segments from A3, because they lost their
+   * replicas without being released.
+   */
   restored(): void {
     const metadata = this.#world.process?.node.metadata()
     for (const { segment } of metadata === undefined ? [] : segmentsOf(metadata)) this.#restored.add(segment.id)
@@ -97,7 +104,8 @@ export class ArchiveOracle {
         segment.replicas.length === 0 &&
         segment.end !== segment.base &&
         !isGivenUp(segment) &&
-        // Its cache copy may go at any time: the journal has its records until a stored trim says otherwise.
+        // A segment with `tidelog.flush=store` may lose its cache copy at any time. The journal holds its records until
+        // a trim is stored.
         !isStored(segment) &&
         !this.#restored.has(segment.id)
       if (isReleased) this.#checkReleased(named, newest)
@@ -105,7 +113,10 @@ export class ArchiveOracle {
     for (const { id, version } of metadata.topics.values()) this.#topicVersions.set(id, version)
   }
 
-  /** Its topic has disabled tiered storage, perhaps only between two looks, and enough replicas have it. */
+  /**
+   * Whether the segment may have left the store: its topic has disabled tiered storage, perhaps only between two
+   * checks, and enough replicas have it.
+   */
   #mayHaveLeft({ topics }: Metadata, { segment, partition }: Named): boolean {
     const topic = [...topics.values()].find(({ id }) => partition.startsWith(id))
     const isTiered = topic?.configs.get('remote.storage.enable')
@@ -139,14 +150,14 @@ export class ArchiveOracle {
     }
   }
 
-  /** As the store has it: the first part of every key of the metadata's copies. */
+  /** The cluster id, taken from the prefix of the newest metadata snapshot's key. */
   get #clusterId(): string {
     return this.#newestKey.slice(0, Math.max(this.#newestKey.indexOf('/'), 0))
   }
 
   /**
-   * A12 Bounded: when nothing goes wrong any more, what was condemned goes, and so does what late and repeated puts have left behind. Null when
-   * that is done; else what is too much.
+   * A12 Bounded: once all faults have ended, objects marked for deletion must be deleted, and so must the leftovers of
+   * late and repeated puts. Returns null if that is done, and otherwise describes the excess.
    */
   excess(): string | null {
     const { bucket, process } = this.#world
@@ -169,7 +180,7 @@ export class ArchiveOracle {
     return `${metadata.condemned.size} condemned objects, ${orphans.length} that nobody names (${orphans[0]}), ${copies.length} copies of the metadata`
   }
 
-  /** Those that the running node names. */
+  /** The objects that the running node's metadata names. */
   objects(): ObjectOfRecord[] {
     const metadata = this.#world.process?.node.metadata()
     this.newestCopy()
@@ -198,7 +209,7 @@ export class ArchiveOracle {
     return this.#newest
   }
 
-  /** From feature level 11 on, a restore goes on from the snapshot with the log. */
+  /** From feature level 11 on, a restore applies the metadata log on top of the snapshot. */
   #applyLog(state: Metadata): void {
     const { objects } = this.#world.bucket as SimulatedBucket
     if (state.featureLevel < diskless) return
@@ -216,7 +227,7 @@ interface Named {
   readonly name: string
   readonly partition: string
   readonly keys: readonly string[]
-  /** All of it lies below the log start. */
+  /** Whether the whole segment is below the log start offset. */
   readonly isExpired: boolean
 }
 

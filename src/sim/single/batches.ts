@@ -1,10 +1,10 @@
 /**
- * Record batches as the simulator makes and reads them. It shares no code with the log or the wire, so that a mistake there
- * cannot hide itself here.
+ * Builds and parses record batches for the simulator. It shares no code with the log or the wire codec, so that a bug
+ * there cannot hide itself here.
  *
- * A batch's fingerprint covers everything that a broker must not change: all but base offset and leader epoch; where the topic
- * stamps append times, but timestamp type, largest timestamp and checksum; where it names a codec, but that, with the
- * records as they are without it.
+ * A batch's fingerprint covers everything that a broker must not change. It always excludes the base offset and the
+ * leader epoch. If the topic uses LogAppendTime, it also excludes the timestamp type, the maximum timestamp and the
+ * checksum. If the topic sets a codec, it excludes the codec and covers the decompressed records.
  */
 import { crc32, gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { crc32c } from '../../base/crc32c.ts'
@@ -16,17 +16,17 @@ const codecBits = 0x07
 const appendTimeBit = 0x08
 const codecNumbers: Readonly<Record<Codec, number>> = { none: 0, gzip: 1, zstd: 4 }
 
-/** What of a topic's rules says how its batches are stored. */
+/** The topic settings that affect how its batches are stored. */
 export type Storing = Pick<PartitionRules, 'stampsAppendTime' | 'codec'>
 
 export interface BatchSpec {
-  /** Unique in a run; the records carry it, so that a stored batch names the send that it came from. */
+  /** Unique in a run. The records contain it, so that a stored batch identifies the send that produced it. */
   readonly id: number
   readonly timestampsMs: readonly number[]
-  /** Bytes of filling in each record. */
+  /** Bytes of padding in each record. */
   readonly fillBytes: number
   readonly codec: Codec
-  /** Each record has a key. */
+  /** Whether each record has a key. */
   readonly keyed?: boolean
   readonly producer: { readonly id: number; readonly epoch: number; readonly sequence: number } | null
 }
@@ -67,7 +67,7 @@ function makeRecord(spec: BatchSpec, index: number, timestampDelta: number): Buf
   return Buffer.concat([varint(body.length), body])
 }
 
-/** Zigzag, seven bits a byte. */
+/** Encodes a zigzag varint, with seven bits per byte. */
 function varint(value: number): Buffer {
   const bytes: number[] = []
   let rest = value < 0 ? -2 * value - 1 : 2 * value
@@ -82,7 +82,7 @@ function varint(value: number): Buffer {
 /** A batch as a reader found it. */
 export interface StoredBatch {
   readonly base: number
-  /** The offset behind its last record. */
+  /** The offset after its last record. */
   readonly end: number
   readonly bytes: number
   readonly leaderEpoch: number
@@ -90,7 +90,9 @@ export interface StoredBatch {
   readonly fingerprint: string
 }
 
-/** Takes apart what a read gave; a sentence instead where it is no sequence of whole, sound batches. */
+/**
+ * Parses the bytes of a read. Returns a description of the problem if they are not a sequence of whole, valid batches.
+ */
 export function readBatches(bytes: Buffer, storing: Storing): StoredBatch[] | string {
   const batches: StoredBatch[] = []
   for (let at = 0; at < bytes.length; ) {
@@ -128,12 +130,12 @@ export function fingerprint(batch: Buffer, { stampsAppendTime, codec }: Storing)
     kept.fill(0, 19, 27)
   }
   const producerAndCount = batch.toString('hex', 43, headerBytes)
-  // Of ten thousands of batches in a run two often have one checksum in common.
+  // Uses two checksums, because a single one often collides among the tens of thousands of batches in a run.
   const checksums = `${crc32c(kept).toString(16)}-${crc32(kept).toString(16)}`
   return `${recordsFrom + records.length}-${checksums}-${producerAndCount}`
 }
 
-/** The records without compression; none where they do not unfold. */
+/** Returns the decompressed records, or an empty buffer if decompression fails. */
 function unpack(batch: Buffer): Buffer {
   const codec = batch.readInt16BE(21) & codecBits
   const packed = batch.subarray(recordsFrom)
@@ -148,18 +150,18 @@ function unpack(batch: Buffer): Buffer {
   }
 }
 
-/** Those that come with Node. */
+/** The codecs that are built into Node. */
 export type Codec = 'none' | 'gzip' | 'zstd'
 
 export interface PartitionRules {
-  /** Acknowledged before the sync: a power loss may take the newest records. */
+  /** Whether records are acknowledged before the sync, so that a power loss may lose the newest ones. */
   readonly relaxed: boolean
   readonly stampsAppendTime: boolean
   /** -1 for no limit. */
   readonly retentionMs: number
   readonly retentionBytes: number
-  /** How every batch is stored, whatever its producer chose; left out where batches stay as they come. */
+  /** The codec in which every batch is stored, whatever its producer used. Omitted if batches are stored unchanged. */
   readonly codec?: Codec
-  /** Every record must have a key. */
+  /** Whether the topic is compacted, so that every record must have a key. */
   readonly compacts?: boolean
 }

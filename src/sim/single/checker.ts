@@ -15,7 +15,7 @@ export interface Anomaly {
   readonly atMs: number
 }
 
-/** Bound of what one history reports: the first ones tell the story. */
+/** Limit on the anomalies reported for one history. The first ones are the informative ones. */
 const anomaliesMax = 20
 
 export function check(history: readonly HistoryEvent[]): Anomaly[] {

@@ -1,6 +1,7 @@
 /**
- * What a compacted partition owes its readers: the newest value of each key, always; and everything else until its time. Clients of its
- * own write records and note what was acknowledged; whoever reads all of it compares.
+ * Checks the guarantees of a compacted partition: the newest value of each key is always readable, and every other
+ * record stays until it is eligible for removal. The oracle has its own clients. A producer tracks what was
+ * acknowledged, and a reader compares the whole log with that.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -17,30 +18,33 @@ export interface CompactionPlan {
   readonly minLagMs: number
   readonly deleteRetentionMs: number
   readonly pauseMs: number
-  /** Between two looks at everything. */
+  /** The maximum pause between two reads of the whole log. */
   readonly lookPauseMs: number
 }
 
-/** Whoever leads the partition now. */
+/** The partition's current leader. */
 export interface TableLeader {
   readonly store: PartitionStore
-  /** Of the partition's record, as this node knows it. */
+  /** The version of the partition's metadata record, as this node knows it. */
   readonly version: number
-  /** Rises with a restore from the object store, which may undo the newest rounds. Left out where there is none. */
+  /**
+   * Increases with a restore from the object store, which may undo the latest compaction rounds. Omitted if the run has
+   * no restores.
+   */
   readonly era?: number
-  /** Null where no answer came: the node is gone, or says that it does not lead. */
+  /** Resolves to null if no result came, because the node is down or reports that it is not the leader. */
   ask<T>(request: () => Promise<T> | T): Promise<{ readonly value: T } | null>
 }
 
-/** One node that is started again and again, or a cluster. */
+/** What the oracle needs from its simulation, which is a repeatedly restarted node or a cluster. */
 export interface TableGround {
-  /** Of some segments another node may have the only whole copy for a while. */
+  /** Whether there are other nodes. One of them may temporarily hold the only complete replica of a segment. */
   readonly hasOthers: boolean
   readonly wallMs: number
   sleep(ms: number): Promise<void>
   count(what: string, by?: number): void
   broken(kind: string, text: string): void
-  /** Waits until somebody does; null where the topic is not there yet. */
+  /** Waits until the partition has a leader. Resolves to null if the topic does not exist yet. */
   leader(): Promise<TableLeader | null>
 }
 
@@ -49,7 +53,7 @@ interface Sent {
   /** Null for a tombstone. */
   readonly value: string | null
   readonly sentMs: number
-  /** Null where nobody knows whether it was written. */
+  /** Null if it is unknown whether the record was written. */
   offset: number | null
 }
 
@@ -66,7 +70,10 @@ export class CompactionOracle {
   readonly #ground: TableGround
   readonly #plan: CompactionPlan
   readonly #sent: Sent[] = []
-  /** Offsets at which nothing was any more, and the version of the partition's record then. */
+  /**
+   * The offsets whose records were found removed, each with the version of the partition's metadata record at that
+   * time.
+   */
   readonly #gone = new Map<number, number>()
   #era = 0
   isStopping = false
@@ -76,7 +83,7 @@ export class CompactionOracle {
     this.#plan = plan
   }
 
-  /** One batch after the other, over as many processes as there are. */
+  /** Produces one batch at a time, across restarts of the node. */
   async write(prng: Prng): Promise<void> {
     const ground = this.#ground
     while (!this.isStopping) {
@@ -106,7 +113,7 @@ export class CompactionOracle {
     return sent
   }
 
-  /** Reads all there is, again and again, while segments are replaced. */
+  /** Reads the whole log repeatedly, while compaction replaces segments. */
   async read(prng: Prng): Promise<void> {
     while (!this.isStopping) {
       await this.look()
@@ -114,7 +121,7 @@ export class CompactionOracle {
     }
   }
 
-  /** Reads from the start to the end, and compares. */
+  /** Reads the log from start to end, and compares it with the acknowledged records. */
   async look(): Promise<void> {
     const ground = this.#ground
     const leader = await ground.leader()
@@ -130,14 +137,15 @@ export class CompactionOracle {
       const bytes = Buffer.from(flattenRope(records))
       release?.()
       if (error !== 'NONE') {
-        // The node is being stopped in order, or leads no longer.
+        // The node is shutting down gracefully, or is no longer the leader.
         if (error === 'UNKNOWN_TOPIC_OR_PARTITION' || error === 'NOT_LEADER_OR_FOLLOWER') return
-        // Who has the only copy is away, and clients come again. In the end nobody is.
+        // The node with the only replica may be down, and a client would retry. At the end of the run all nodes are up,
+        // so the error is not excused then.
         if (error === 'KAFKA_STORAGE_ERROR' && ground.hasOthers && !this.isStopping) return
         ground.broken('compaction: unreadable', `${error} at offset ${next}`)
         return
       }
-      // The object store has not given it yet, and a consumer asks again.
+      // The object store has not delivered the data yet, so retry as a consumer would.
       if (answer.value.isLate === true) {
         await ground.sleep(lateMs)
         continue
@@ -171,7 +179,7 @@ export class CompactionOracle {
     return next
   }
 
-  /** `acknowledged`: before the look began. */
+  /** `acknowledged` holds the records that were acknowledged before the read began. */
   #compare(acknowledged: readonly Sent[], found: readonly Found[], end: number): void {
     const ground = this.#ground
     const known = new Set(this.#sent.map(({ key, value }) => `${key}=${value}`))
@@ -185,7 +193,7 @@ export class CompactionOracle {
       if (offset === null || offset >= end || here.has(offset)) continue
       const ageMs = ground.wallMs - sentMs
       const isReplaced = (newest.get(key) ?? -1) > offset
-      // A tombstone may have gone that had replaced it.
+      // A tombstone may have replaced the record and then been removed itself.
       const isDeleted = (deletedTo.get(key) ?? -1) >= offset
       if (!isReplaced && !isDeleted)
         ground.broken('compaction: lost', `${key}=${value} at offset ${offset}, the newest of its key`)
@@ -193,7 +201,7 @@ export class CompactionOracle {
     }
   }
 
-  /** Up to which offset a tombstone whose time is over may have removed a key's records. */
+  /** For each key, the offset up to which an expired tombstone may have removed its records. */
   #deletedTo(): Map<string, number> {
     const deletedTo = new Map<string, number>()
     for (const { key, value, sentMs, offset } of this.#sent) {
@@ -203,7 +211,10 @@ export class CompactionOracle {
     return deletedTo
   }
 
-  /** What has gone stays gone. `versions`: of the partition's record, before and after the look. */
+  /**
+   * Checks that removed records never reappear. `before` and `after` are the versions of the partition's metadata
+   * record around the read.
+   */
   #checkGone(
     acknowledged: readonly Sent[],
     found: readonly Found[],
@@ -219,7 +230,7 @@ export class CompactionOracle {
       if (here === undefined) {
         if (!this.#gone.has(offset)) this.#gone.set(offset, after)
         const older = newest.get(key) ?? offset
-        // While segments are replaced, a reader may have met what is older before that went.
+        // If segments were replaced during the read, the reader may have seen the older record before it was removed.
         if (older < offset && before === after)
           ground.broken('compaction: comes back', `${key} at offset ${older}, without ${value} at offset ${offset}`)
       } else if (here.key !== key || here.value !== value) {

@@ -1,9 +1,12 @@
-/** Groups at work: members that rebalance, commit, leave and fall silent; clients that commit without a group's protocol. */
+/**
+ * Simulated clients of consumer groups: members that rebalance, commit, leave and fall silent, and clients that commit
+ * without joining a group.
+ */
 import type { Prng } from '../../base/prng.ts'
 import type { JoinAnswer } from '../../coordinator/groups/model/requests.ts'
 import { type Committer, type GroupGround, type GroupProcess, type GroupWorkload, noMember } from './group-workload.ts'
 
-/** One member of a group, over as many processes and generations as there are. */
+/** Runs one member of a group, across node restarts and generations. */
 export async function groupMember(
   groups: GroupWorkload<GroupGround>,
   prng: Prng,
@@ -19,7 +22,7 @@ export async function groupMember(
       continue
     }
     if (joined?.error !== 'NONE') {
-      // It did not learn that it had been given another id.
+      // The coordinator no longer accepts this member id, for example after a lost response that assigned a new one.
       if (joined?.error === 'UNKNOWN_MEMBER_ID' || joined?.error === 'FENCED_INSTANCE_ID') memberId = ''
       await groups.world.sleep(prng.between(1, 40))
       continue
@@ -29,7 +32,7 @@ export async function groupMember(
     const partitions = await takeAssignment(groups, process, group, member, joined)
     if (partitions === null) await groups.world.sleep(prng.between(1, 20))
     else await work(groups, prng, process, group, member, partitions)
-    // A static one comes back under its name, and has forgotten its id.
+    // A static member sometimes rejoins with its instance id and without its member id.
     if (groups.plan.isStatic && prng.chance(0.3)) memberId = ''
     else if (process.alive && prng.chance(0.15)) {
       await groups.leave(process, group, memberId)
@@ -39,7 +42,10 @@ export async function groupMember(
   }
 }
 
-/** Null when the group goes on without this member, or again. */
+/**
+ * Sends SyncGroup and returns the assigned partitions. Returns null if the member was removed or the group rebalances
+ * again.
+ */
 async function takeAssignment(
   groups: GroupWorkload<GroupGround>,
   process: GroupProcess,
@@ -61,7 +67,10 @@ async function takeAssignment(
   return partitions
 }
 
-/** Commits what it was given until the group rebalances, the process ends, or it has had enough. */
+/**
+ * Commits offsets for the assigned partitions until the group rebalances, the process ends, or a random number of
+ * rounds has passed.
+ */
 async function work(
   groups: GroupWorkload<GroupGround>,
   prng: Prng,
@@ -76,7 +85,7 @@ async function work(
   for (let rounds = prng.between(1, 40); rounds > 0 && !isOut && process.alive && groups.isWanted; rounds--) {
     if (!groups.workload.doorsOpen) return
     if (partitions.length > 0) {
-      // Several at once, as a client does that does not wait.
+      // Sometimes sends several commits at once, like a client that commits asynchronously.
       const commits = Array.from({ length: prng.chance(0.2) ? 3 : 1 }, () =>
         groups.commit(
           process,
@@ -89,7 +98,7 @@ async function work(
       for (const error of await Promise.all(commits)) isOut ||= isOutOf(error)
     }
     if (prng.chance(0.1)) await groups.fetch(process, group)
-    // Now and then it is silent for longer than its session lasts, and commits all the same.
+    // Occasionally the member skips heartbeats for longer than its session timeout, and then commits anyway.
     const isSilent = prng.chance(0.03)
     await world.sleep(isSilent ? plan.sessionMs * (0.8 + prng.float()) : plan.pauseMs * 2 * prng.float())
     if (!isSilent) isOut ||= isOutOf(await groups.heartbeat(process, group, member))
@@ -105,7 +114,10 @@ function someOf(prng: Prng, partitions: readonly number[]): number[] {
   return some.length > 0 ? some : [prng.pick(partitions)]
 }
 
-/** Commits, looks, and now and then deletes its group or one of its offsets; one request at a time. */
+/**
+ * A client without group membership. It commits and fetches offsets, and occasionally deletes its group or one offset.
+ * It has one request in flight at a time.
+ */
 export async function simpleCommitter(groups: GroupWorkload<GroupGround>, prng: Prng, group: string): Promise<void> {
   const { plan, world } = groups
   const partitions = Array.from({ length: plan.partitions }, (_, partition) => partition)
@@ -122,7 +134,7 @@ export async function simpleCommitter(groups: GroupWorkload<GroupGround>, prng: 
   }
 }
 
-/** Deletes the topic that the groups consume, and makes it again. */
+/** Repeatedly deletes and recreates the topic that the groups consume. */
 export async function topicReplacer(groups: GroupWorkload<GroupGround>, prng: Prng): Promise<void> {
   while (groups.isWanted) {
     await groups.world.sleep(prng.between(50, 600))

@@ -1,6 +1,6 @@
 /**
- * What groups did in a run, as seen by their clients. A client commits a number that it never committed before, higher than
- * all earlier ones for that partition, so that a number tells which commit it came from and an older one is a step back.
+ * The history events of consumer groups, as their clients see them. Each commit uses a new offset, higher than all
+ * earlier ones for that partition. An offset therefore identifies its commit, and a lower one shows a regression.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
@@ -9,15 +9,18 @@ export type GroupHappening =
       readonly type: 'committing'
       readonly request: number
       readonly group: string
-      /** -1: by somebody who is no member. */
+      /** -1 for a commit by a client that is not a member. */
       readonly generation: number
       readonly offsets: readonly CommittedNumber[]
     }
-  /** Null: the process ended before it answered. */
+  /** `error` is null if the process ended before it responded. */
   | { readonly type: 'committed'; readonly request: number; readonly error: KafkaErrorName | null }
   | { readonly type: 'offsets asked'; readonly request: number; readonly group: string }
   | { readonly type: 'offsets'; readonly request: number; readonly offsets: readonly CommittedNumber[] | null }
-  /** All offsets of the group, or that of one partition. Nothing else is under way with this group. */
+  /**
+   * A request to delete all offsets of the group, or that of one partition. No other request for this group is in
+   * flight.
+   */
   | {
       readonly type: 'offsets going'
       readonly request: number
@@ -25,11 +28,11 @@ export type GroupHappening =
       readonly partition: number | null
     }
   | { readonly type: 'offsets gone'; readonly request: number; readonly error: KafkaErrorName | null }
-  /** The topic is being deleted; what is committed from here on until it is new may be of the old one. */
+  /** The topic is being deleted. Commits from now until 'topic is new' may refer to the old topic. */
   | { readonly type: 'topic going' }
-  /** It was made again, and only offsets of that one may be there after the next start. */
+  /** The topic was recreated. After the next start, only offsets of the new topic may remain. */
   | { readonly type: 'topic is new' }
-  /** What a member was given in a generation. */
+  /** The partitions that a member was assigned in a generation. */
   | {
       readonly type: 'assigned'
       readonly group: string
@@ -43,7 +46,7 @@ export interface CommittedNumber {
   readonly offset: number
 }
 
-/** Answers to a commit after which nothing of it may ever be seen. */
+/** Whether this error definitely rejects a commit, so that its offsets must never become visible. */
 export function refusesCommit(error: KafkaErrorName): boolean {
   return refusals.has(error)
 }

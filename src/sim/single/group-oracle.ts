@@ -1,23 +1,26 @@
-/** What may and must be true of the offsets of all groups, given everything that their clients asked and were told so far. */
+/**
+ * Checks the committed offsets of all groups against the requests that their clients sent and the responses they
+ * received.
+ */
 import { invariant } from '../../base/invariant.ts'
 import type { Surroundings } from './anomalies.ts'
 import { type CommittedNumber, type GroupHappening, refusesCommit } from './group-history.ts'
 
-/** After these a deletion may have been carried out. */
+/** After these errors, a deletion may still have been executed. */
 const undecided: ReadonlySet<string> = new Set(['COORDINATOR_NOT_AVAILABLE', 'NOT_COORDINATOR', 'UNKNOWN_SERVER_ERROR'])
 
-/** One partition of one group. */
+/** What is known about one group's committed offset in one partition. */
 interface Position {
-  /** Numbers that were sent, and whether they were refused for sure. */
+  /** The offsets that were sent in commits, and whether each was definitely rejected. */
   readonly sent: Map<number, { isRefused: boolean }>
   sentMax: number
-  /** Durable for sure: acknowledged, or told of. */
+  /** The highest offset that is certainly durable, because it was acknowledged or returned by a fetch. */
   floor: number
-  /** It may have been taken away, or never have been there. */
+  /** Whether the offset may have been deleted, or never committed. */
   mayBeAbsent: boolean
-  /** Numbers up to this were taken away for good. */
+  /** Offsets up to this one were permanently deleted. */
   goneMax: number
-  /** Numbers up to this were committed of a topic that was deleted meanwhile: they may go at any time. */
+  /** Offsets up to this one were committed for a topic that has since been deleted. They may disappear at any time. */
   staleMax: number
 }
 
@@ -84,7 +87,7 @@ export class GroupOracle {
     }
   }
 
-  /** What is left of a topic that is gone is dropped when groups are loaded. */
+  /** Call this after a restart. The coordinator drops the offsets of deleted topics when it loads the groups. */
   restarted(): void {
     if (this.#isTopicGoing) return
     for (const positions of this.#groups.values()) {
@@ -216,7 +219,7 @@ export class GroupOracle {
     }
   }
 
-  /** In a generation each partition is one member's. */
+  /** Checks that each partition has at most one owner in a generation. */
   #assigned({ group, generation, member, partitions }: Extract<GroupHappening, { type: 'assigned' }>): void {
     this.#generations.set(group, Math.max(generation, this.#generations.get(group) ?? -1))
     for (const partition of partitions) {

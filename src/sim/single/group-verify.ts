@@ -1,4 +1,4 @@
-/** What is asked of all groups at once while their clients rest. */
+/** Checks of all consumer groups, which run while their clients are paused. */
 import type { Offset } from '../../base/ids.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
@@ -6,20 +6,20 @@ import { type GroupWorkload, noMember } from './group-workload.ts'
 import type { NodeTuning } from './tuning.ts'
 import type { Process } from './world.ts'
 
-/** Longer than a rewrite that was refused waits for its next chance. */
+/** Longer than the delay before a rejected rewrite is retried. */
 const rewriteRetryMs = 10_500
 const probeLimitMs = 20_000
 const roundsMax = 200
 const rewriteBytesMinMax = 10_000
 
-/** Looks at the offsets of every group that was ever mentioned. */
+/** Fetches the offsets of every group that the run has used. */
 export async function verifyGroups(groups: GroupWorkload): Promise<void> {
   const logs = groups.world.process?.node.storage.topicByName(offsetsTopicName)?.partitions ?? []
   groups.world.count('logs of groups seen rewritten', logs.filter(({ logStartOffset }) => logStartOffset > 0).length)
   for (const group of groups.groups) {
     const { process } = groups.world
     if (process === null) return
-    // A part that cannot be read yet says so, for as long as faults are about.
+    // Retries, because a group shard that is not yet loaded returns an error while faults are active.
     for (let attempt = 0; process.alive && attempt < 3; attempt++) {
       if ((await groups.fetch(process, group)) !== null) break
     }
@@ -27,7 +27,10 @@ export async function verifyGroups(groups: GroupWorkload): Promise<void> {
   }
 }
 
-/** All is well: every group takes a commit again, within its time and by itself. */
+/**
+ * Checks that, after the faults have ended, every group accepts a commit again within a time limit and without
+ * intervention.
+ */
 export async function probeGroups(groups: GroupWorkload): Promise<void> {
   const { world } = groups
   const untilMs = world.scheduler.nowMs + probeLimitMs
@@ -46,20 +49,21 @@ export async function probeGroups(groups: GroupWorkload): Promise<void> {
   }
 }
 
-/** Members may still be taken for alive: their sessions end soon. */
+/** Commits as a non-member. This fails while former members still count as alive, but their sessions expire soon. */
 function commitByNobody(groups: GroupWorkload, process: Process, group: string) {
   return groups.commit(process, group, noMember, [0], '')
 }
 
-/** A log that is written to for long enough is not longer than a few times what it says. */
+/** Checks that, after enough commits, the offsets log is at most a few times the size of its live records. */
 export async function checkGrowth(groups: GroupWorkload, tuning: NodeTuning): Promise<void> {
   const { world } = groups
   const { process } = world
-  // To fill a long one would take longer than all the rest.
+  // Skips runs with a high rewrite threshold, because filling that log would take longer than the rest of the run.
   if (process === null || world.damaged || tuning.offsetsRewriteBytesMin > rewriteBytesMinMax) return
   const stores = process.node.storage.topicByName(offsetsTopicName)?.partitions ?? []
   await world.sleep(rewriteRetryMs)
-  // With an object store the log begins anew when that has it; after troubles it is asked again within a minute.
+  // With an object store, the log start advances only once the rewrite is uploaded. After a store fault, the upload is
+  // retried within a minute.
   const archives = world.bucket !== null
   if (archives) await world.sleep(archivedMsMax)
   for (let round = 0; round < roundsMax; round++) {
@@ -87,7 +91,7 @@ const recordBytes = 100
 const archivedMsMax = 70_000
 const slackBytes = 4000
 
-/** The bytes of all batches, and those of the newest record of each key, as records lie in a batch without a codec. */
+/** Measures the bytes of all batches, and the uncompressed bytes of the newest record of each key. */
 async function measure(store: PartitionStore): Promise<{ readonly bytes: number; readonly liveBytes: number }> {
   const newest = new Map<string, number>()
   let bytes = 0
@@ -106,7 +110,10 @@ async function measure(store: PartitionStore): Promise<{ readonly bytes: number;
   return { bytes, liveBytes: [...newest.values()].reduce((sum, size) => sum + size, 0) }
 }
 
-/** Each record's key and length; none for a tombstone. Its own reading, as everywhere in the simulator. */
+/**
+ * Yields each record's key and length, with length 0 for a tombstone. Like all of the simulator, it parses the batch
+ * with its own code.
+ */
 function* keysOf(batch: Buffer): Generator<readonly [string, number]> {
   let at = 61
   const varint = () => {

@@ -1,6 +1,6 @@
 /**
- * What groups' clients ask of a node: one function for each kind of request that makes it, notes it in the history and notes
- * its answer. Who calls them when is in `group-clients.ts`. They use the same contract as the request handlers
+ * The requests of consumer group clients. Each method sends one kind of request and records it and its response in the
+ * history. `group-clients.ts` decides when they are called. They use the same interface as the request handlers
  * (`coordinator/groups/coordinator.ts`).
  */
 import { noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
@@ -16,28 +16,28 @@ import type { CommittedNumber, GroupHappening } from './group-history.ts'
 import type { Workload } from './workload.ts'
 import { type Answer, inFull, type Node } from './world.ts'
 
-/** The topic whose consumers the groups are. Nobody sends to it. */
+/** The topic that the groups subscribe to. No records are produced to it. */
 export const consumedTopic = 'consumed'
 
 export interface GroupsPlan {
-  /** Members of each group that rebalances. */
+  /** The member count of each group that rebalances. */
   readonly members: readonly number[]
-  /** Groups without members, of one client each. */
+  /** The number of groups without members. Each has one committing client. */
   readonly simple: number
   readonly partitions: number
-  /** Commits in all. */
+  /** Limit on the total number of commits. */
   readonly commitsMax: number
   readonly metadataBytesMax: number
   readonly sessionMs: number
   readonly rebalanceMs: number
   readonly pauseMs: number
-  /** Members have a name of their own, under which they come back. */
+  /** Whether members are static: each has an instance id with which it rejoins. */
   readonly isStatic: boolean
-  /** The topic is deleted now and then, and made again. */
+  /** Whether the topic is occasionally deleted and recreated. */
   readonly replacesTopic: boolean
 }
 
-/** Who commits: a member of a generation, or nobody. */
+/** The identity in a commit: a member of a generation, or `noMember`. */
 export interface Committer {
   readonly memberId: string
   readonly instanceId: string | null
@@ -46,19 +46,19 @@ export interface Committer {
 
 export const noMember: Committer = { memberId: '', instanceId: null, generation: -1 }
 
-/** One life of a node. */
+/** One incarnation of a node. */
 export interface GroupProcess {
   readonly alive: boolean
   readonly node: Pick<Node, 'groups' | 'storage'>
 }
 
-/** What the clients stand on: one node that is started again and again, or a cluster. */
+/** What the clients need from their simulation, which is a repeatedly restarted node or a cluster. */
 export interface GroupGround {
   readonly stopping: boolean
   readonly doorsOpen: boolean
   /** Requests without a response so far, by number. */
   readonly open: Map<number, string>
-  /** Waits for a node that takes requests; in a cluster, for the group's coordinator. */
+  /** Waits for a node that accepts requests. In a cluster, it waits for the group's coordinator. */
   admitted(group?: string): Promise<GroupProcess>
   readonly world: {
     sleep(ms: number): Promise<void>
@@ -92,7 +92,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     return !this.workload.stopping && this.commitsLeft > 0
   }
 
-  /** Makes the topic, over as many processes as it takes. */
+  /** Creates the topic, retrying across node restarts. */
   async makeTopic(): Promise<void> {
     for (let attempt = 0; attempt < 50; attempt++) {
       const process = await this.workload.admitted()
@@ -101,7 +101,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
       await this.world.ask(process, () => process.node.storage.createTopic(spec))
       const topic = storage.topicByName(consumedTopic)
       if (process.alive && topic !== undefined && topic.id !== this.#topicId) {
-        // At once: whatever is committed next is of this one.
+        // Recorded immediately, because every later commit refers to the new topic.
         if (this.#topicId !== noTopicId) this.world.record({ type: 'topic is new' })
         this.#topicId = topic.id
         return
@@ -110,7 +110,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     }
   }
 
-  /** As DeleteTopics and CreateTopics do it, whatever ends in between. */
+  /** Deletes and recreates the topic as DeleteTopics and CreateTopics do, even if the process ends in between. */
   async replaceTopic(): Promise<void> {
     const id = this.#topicId
     this.world.record({ type: 'topic going' })
@@ -170,7 +170,10 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     await this.#ask('leave', group, process, () => process.node.groups.leave({ groupId: group, members }))
   }
 
-  /** Commits the next number of each partition; they are given out when this is called. Null: the process ended. */
+  /**
+   * Commits the next offset of each partition. The offsets are allocated synchronously in this call. Resolves to the
+   * error code, or to null if the process ended.
+   */
   async commit(process: GroupProcess, group: string, by: Committer, partitions: readonly number[], metadata: string) {
     this.groups.add(group)
     this.commitsLeft -= 1
@@ -205,7 +208,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     return error
   }
 
-  /** All offsets of a group; null when they cannot be had. */
+  /** Fetches all offsets of a group. Resolves to null if the fetch fails. */
   async fetch(process: GroupProcess, group: string): Promise<readonly CommittedNumber[] | null> {
     const request = this.#next()
     this.world.record({ type: 'offsets asked', request, group })
@@ -248,7 +251,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     return number
   }
 
-  /** Every request is answered; only a stopping node may reject. */
+  /** Sends a request, which must get a response. Only a stopping node may reject it with an exception. */
   async #ask<T>(what: string, group: string, process: GroupProcess, request: () => Promise<T>): Promise<T | null> {
     const number = this.#next()
     this.workload.open.set(number, `${what} of ${group}`)
@@ -258,7 +261,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     if (answer.kind === 'failed') {
       const { code } = answer.error as { code?: string }
       this.world.count(`rejected: ${what} ${code ?? answer.error.name}`)
-      // The node is about to end, and says why itself.
+      // With these codes the node is about to stop, and reports the reason itself.
       if (code !== 'CLOSED' && code !== 'DISK_FAILED') {
         this.world.broken('rejected request', `${what}: ${inFull(answer.error)}`)
       }
@@ -267,7 +270,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
   }
 }
 
-/** As a consumer's: version 0, one topic, no user data. */
+/** A consumer protocol subscription: version 0, one topic, no user data. */
 const subscription = Buffer.concat([
   Buffer.from([0, 0, 0, 0, 0, 1, 0, consumedTopic.length]),
   Buffer.from(consumedTopic),

@@ -1,16 +1,16 @@
 /**
- * What happened in a run as seen from outside: who asked what, what was answered, and what was done to the machine. The
- * checker knows nothing else. Answers refer to their requests by number, because what an answer may say depends on what was
- * known when the request was made.
+ * The history of a run as seen from outside: requests, responses, and the faults injected into the machine. It is the
+ * checker's only input. A response refers to its request by number, because the valid responses depend on what was
+ * known when the request was sent.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { PartitionRules, StoredBatch } from './batches.ts'
 import type { GroupHappening } from './group-history.ts'
 
-/** `topicId-index`: a topic made again is another one. */
+/** `topicId-index`, so a recreated topic has different keys. */
 export type PartitionKey = string
 
-/** What a producer wants stored; several attempts may carry it. */
+/** A batch that a producer wants stored. It may be sent in several attempts. */
 export interface SentBatch {
   readonly id: number
   readonly partition: PartitionKey
@@ -32,19 +32,22 @@ export interface FoundOffset {
 
 type Happening =
   | { readonly type: 'partition'; readonly partition: PartitionKey; readonly rules: PartitionRules }
-  /** Somebody asked to delete it; nothing is promised from here on. */
+  /** A client has requested the partition's deletion. No guarantees apply to it from here on. */
   | { readonly type: 'deleting'; readonly partition: PartitionKey }
   | {
       readonly type: 'send'
       readonly request: number
       readonly batch: SentBatch
       readonly acks: 0 | 1 | -1
-      /** The broker has no reason to refuse its sequence: the one before was acknowledged, and nothing else is under way. */
+      /**
+       * Whether the broker must accept the sequence number: the previous batch was acknowledged, and no other is in
+       * flight.
+       */
       readonly inOrder: boolean
     }
   | { readonly type: 'sent'; readonly request: number; readonly baseOffset: number }
   | { readonly type: 'refused'; readonly request: number; readonly error: KafkaErrorName }
-  /** A timeout, an error that leaves the outcome open, or the end of the process. */
+  /** The outcome is unknown: a timeout, an indefinite error, or the end of the process. */
   | { readonly type: 'unknown'; readonly request: number }
   | { readonly type: 'reading'; readonly request: number; readonly partition: PartitionKey; readonly from: number }
   | {
@@ -64,16 +67,16 @@ type Happening =
       readonly before: number
       readonly logStartOffset: number
     }
-  /** Somebody read all there was, from the log start to the high watermark. */
+  /** A client read the whole partition, from the log start offset to the high watermark. */
   | {
       readonly type: 'drained'
       readonly partition: PartitionKey
       readonly marks: Marks
       readonly batches: readonly StoredBatch[]
-      /** Where reads answered that the bytes are damaged, as `[from, to)`. */
+      /** The offset ranges `[from, to)` for which reads reported corruption. */
       readonly damaged: readonly (readonly [number, number])[]
     }
-  /** Asked while nothing else went on, right behind a drain. */
+  /** A timestamp lookup, made directly after a 'drained' event while no other client was active. */
   | {
       readonly type: 'found by time'
       readonly partition: PartitionKey
@@ -83,23 +86,28 @@ type Happening =
   | { readonly type: 'found latest'; readonly partition: PartitionKey; readonly found: FoundOffset | null }
   | { readonly type: 'clock jumps'; readonly byMs: number }
   | { readonly type: 'down'; readonly how: 'close' | 'kill' | 'power' }
-  /** A process runs. With an operator's word that damage may cost records, their offsets may be given out again. */
+  /**
+   * A process has started. If the operator accepted data loss, the offsets of records lost to corruption may be reused.
+   */
   | { readonly type: 'up'; readonly acceptsDataLoss?: boolean }
   | { readonly type: 'sync failed' }
-  /** A sync of the journal found no room. What relaxed topics had acknowledged of it is in memory only until it is written anew. */
+  /**
+   * A journal sync ran out of space. The records that relaxed topics had acknowledged in it exist only in memory until
+   * they are rewritten.
+   */
   | { readonly type: 'pages dropped' }
-  /** Bits were flipped: damage may be reported from here on. */
+  /** Bits were flipped, so the node may report corruption from here on. */
   | { readonly type: 'rot' }
-  /** An object is gone that has these records, and no disk has them; null when it is back. */
+  /** The object that holds these records is gone, and no disk has them. `records` is null once the object is back. */
   | { readonly type: 'missing'; readonly partition: PartitionKey; readonly records: readonly [number, number] | null }
-  /** The node said that something is damaged. */
+  /** The node reported corruption. */
   | { readonly type: 'damage reported' }
-  /** Something did not come to an end in its time, or ended in a way that it must not. */
+  /** An anomaly that the simulator found itself: an operation did not finish in time, or had a forbidden outcome. */
   | { readonly type: 'broken'; readonly kind: string; readonly text: string }
 
 export type HistoryEvent = (Happening | GroupHappening) & { readonly atMs: number }
 
-/** Answers that say for sure that a batch was not, and never will be, stored by that request. */
+/** Whether this error guarantees that the request did not store its batch and never will. */
 export function isDefinite(error: KafkaErrorName): boolean {
   return !openOutcomes.has(error)
 }

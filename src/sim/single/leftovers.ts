@@ -1,4 +1,4 @@
-/** What must not be on the disk of a node that has had time to clean up. */
+/** Finds files that must not be on the disk of a node that has had time to clean up. */
 
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
@@ -8,17 +8,18 @@ import { textTopic } from './text-clients.ts'
 import type { Workload } from './workload.ts'
 import type { Process } from './world.ts'
 
-/** Longer than the delays of deletion and two looks at retention. */
+/** Longer than the file deletion delays plus two retention checks. */
 export const tidyMs = 4000
 
-/** Where each partition's log starts, by the name of its folder. */
+/** The log start offset of each partition, by the name of its folder. */
 export function logStarts(workload: Workload, process: Process): ReadonlyMap<string, number> {
   const starts = new Map<string, number>()
   for (const partition of [...workload.partitions]) {
     const store = workload.store(process, partition)
     if (store !== null) starts.set(`${partition.topicId}-${partition.index}`, store.logStartOffset)
   }
-  // Clients of groups, of the text protocol and with transactions have topics of their own, whose deleted segments stay for the default of a minute.
+  // The topics of groups, the text protocol and transactions keep deleted segments for the default minute, so their old
+  // segments are not checked.
   for (const name of [offsetsTopicName, consumedTopic, textTopic, transactionTopicName, inputTopic, outputTopic]) {
     for (const { topicId, index } of process.node.storage.topicByName(name)?.partitions ?? []) {
       starts.set(`${topicId}-${index}`, 0)
@@ -27,7 +28,9 @@ export function logStarts(workload: Workload, process: Process): ReadonlyMap<str
   return starts
 }
 
-/** Files of deleted topics, of segments wholly below a log start, and temporary ones; a sentence each. */
+/**
+ * Describes each leftover: temporary files, files of deleted topics, and segments entirely below the log start offset.
+ */
 export function findLeftovers(starts: ReadonlyMap<string, number>, paths: readonly string[]): string[] {
   const sentences = paths.filter(path => path.endsWith('.tmp')).map(path => `${path} is left over`)
   const folders = Map.groupBy(
@@ -46,7 +49,7 @@ function oldSegments(files: readonly string[], logStartOffset: number): string[]
   const baseOf = (path: string) => Number(path.split('/').at(-1)?.slice(0, 20))
   const bases = [...new Set(files.map(baseOf))].sort((a, b) => a - b)
   const oldest = bases.filter(base => base <= logStartOffset).at(-1) ?? 0
-  // The segment before the open one stays until the next is sealed: its copy tells what producers had sent.
+  // The segment before the open one stays until the open one is sealed, because it holds the producer state.
   const kept = oldest === bases.at(-1) ? bases.at(-2) : undefined
   return files
     .filter(path => baseOf(path) < oldest && baseOf(path) !== kept)

@@ -1,6 +1,6 @@
 /**
- * The planted bugs. Each is something that a careful engineer could get wrong, or that somebody did (docs/internals/found-bugs.md); the
- * number of seeds is a bound that leaves room, not the usual number, which is one or two.
+ * The planted bugs of the single-node simulator. Each is a mistake that a careful engineer could make, or one that was
+ * made (docs/internals/found-bugs.md). `seedsMax` is a generous bound: one or two seeds usually find the bug.
  */
 import type { Fault } from '../fakes/disk.ts'
 import type { Edit, Mutant } from './mutant.ts'

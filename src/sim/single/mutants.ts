@@ -1,7 +1,7 @@
 /**
- * Planted bugs: does the simulator find them? Each is either a disk that lies or a copy of the sources with one place changed.
- * Production code has no switch for any of this; the text that a mutant changes must occur exactly once, so that a mutant
- * cannot quietly come to nothing when the code moves on.
+ * Checks whether the simulator finds planted bugs. Each bug is either a lying disk or an edited copy of the sources, so
+ * production code needs no switch for it. The text to replace must occur exactly once, so that a bug cannot silently
+ * vanish when the code changes.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
@@ -13,7 +13,7 @@ import type { Fault, Operation } from '../fakes/disk.ts'
 import type { Edit, Mutant } from './mutant.ts'
 import type { RunReport, Scenario } from './simulation.ts'
 
-/** What a copy of this folder offers. */
+/** The exports that are loaded from a (possibly edited) copy of this folder. */
 interface Simulator {
   readonly runScenario: typeof import('./simulation.ts').runScenario
   readonly openEngine: typeof import('./node.ts').openEngine
@@ -22,7 +22,7 @@ interface Simulator {
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
-/** Runs seeds until one finds the bug; null when none does. */
+/** Runs seeds until one finds the bug. Returns null if none does. */
 export async function findMutant(mutant: Mutant, onSeed: (seed: number) => void): Promise<RunReport | null> {
   const folder = mkdtempSync(join(tmpdir(), 'tidelog-mutant-'))
   try {
@@ -51,7 +51,10 @@ async function load(folder: string): Promise<Simulator> {
   return { runScenario: simulation.runScenario, openEngine: node.openEngine, scenarios: index.scenarios }
 }
 
-/** What keeps an edit from being made, as a sentence; null when its text occurs exactly once and what comes of it can be read. */
+/**
+ * Describes why an edit cannot be applied. Returns null if its text occurs exactly once and the edited file still
+ * parses.
+ */
 export function whyNotPlanted({ file, find, replace }: Edit): string | null {
   const [before = '', after, ...more] = readFileSync(join(root, file), 'utf8').split(find)
   if (after === undefined || more.length > 0) {
@@ -65,7 +68,10 @@ export function whyNotPlanted({ file, find, replace }: Edit): string | null {
   }
 }
 
-/** A copy of the sources that differs in a few places. Not below `node_modules`, where Node strips no types. */
+/**
+ * Copies the sources into `folder` and applies the edits. `folder` must not be below `node_modules`, where Node does
+ * not strip types.
+ */
 export function copyMutated(folder: string, edits: readonly Edit[]): string {
   cpSync(join(root, 'src'), join(folder, 'src'), { recursive: true, filter: path => !path.endsWith('.test.ts') })
   cpSync(join(root, 'package.json'), join(folder, 'package.json'))

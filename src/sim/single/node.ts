@@ -1,4 +1,7 @@
-/** The node under test: the storage engine and the coordinator of groups over it, with the sizes of a run. The one place where the simulator knows how it is opened. */
+/**
+ * The node under test: the storage engine with the coordinators on top, configured with the run's sizes. This is the
+ * only place where the simulator knows how a node is opened.
+ */
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
@@ -229,8 +232,7 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
   }
 }
 
-/** As from another thread: jobs take their time, one after the other. */
-/** Answers as from another node: transactions may end meanwhile. */
+/** Delays the verifier's responses as if it were on another node, so that a transaction may end meanwhile. */
 function fromAfar(coordinator: TransactionVerifier, clock: Clock, random: Random): TransactionVerifier {
   return {
     async verify(question) {
@@ -241,6 +243,7 @@ function fromAfar(coordinator: TransactionVerifier, clock: Clock, random: Random
   }
 }
 
+/** A `Compute` that imitates a worker thread: jobs take virtual time and run one at a time. */
 export function takingTime(clock: Clock, random: Random): Compute {
   let before: Promise<unknown> = Promise.resolve()
   const later = <T>(job: () => Promise<T>): Promise<T> => {
@@ -255,12 +258,12 @@ export function takingTime(clock: Clock, random: Random): Compute {
     decompress: (codec, bytes, bytesMax) => later(() => inlineCompute.decompress(codec, bytes, bytesMax)),
     timesOf: (...job) => later(() => inlineCompute.timesOf(...job)),
     compress: (codec, level, bytes) => later(() => inlineCompute.compress(codec, level, bytes)),
-    // Has a thread of its own in production; here there is one order for all.
+    // Compaction has its own thread in production. Here all jobs share one queue.
     ...compactionInPlace(codecs, later),
   }
 }
 
-/** Only those that come with Node. */
+/** Only the codecs that are built into Node. */
 const codecs: Codecs = {
   decompress(codec, bytes, bytesMax) {
     if (codec === 'none') return bytes
@@ -276,7 +279,7 @@ const codecs: Codecs = {
   },
 }
 
-/** At once and in place, so that a seed gives the same run. */
+/** Runs jobs synchronously on the main thread, so that a seed always gives the same run. */
 const inlineCompute: Compute = {
   async decompress(codec, bytes, bytesMax) {
     return codecs.decompress(codec, flattenRope(bytes), bytesMax)

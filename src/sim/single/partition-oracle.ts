@@ -1,11 +1,11 @@
-/** What may and must be true of one partition, given everything that was asked of it and answered so far. */
+/** Checks one partition's responses against all earlier requests and responses. */
 import { invariant } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Surroundings } from './anomalies.ts'
 import type { PartitionRules, StoredBatch } from './batches.ts'
 import type { FoundOffset, HistoryEvent, Marks, PartitionKey, SentBatch } from './history.ts'
 
-/** What was known when a read was made; its answer may not fall behind that. */
+/** What was known when a read was sent. Its response must not be older than this. */
 export interface Reading {
   readonly from: number
   readonly highWatermark: number
@@ -15,9 +15,9 @@ export interface Reading {
 
 interface Sent {
   readonly batch: SentBatch
-  /** Requests that carried it and were not refused for sure. */
+  /** The number of requests that carried the batch and were not definitely rejected. */
   possible: number
-  /** The offset it was acknowledged at; null while it was not. */
+  /** The offset at which the batch was acknowledged, or null if it was not. */
   acknowledgedAt: number | null
 }
 
@@ -43,19 +43,22 @@ export class PartitionOracle {
   readonly #around: Surroundings
   readonly #attempts = new Map<number, Attempt>()
   readonly #sent = new Map<string, Sent>()
-  /** Which batch an offset belongs to, by an acknowledgement or a read. */
+  /** The batch at each offset, as learned from an acknowledgement or a read. */
   #owners = new Map<number, { readonly base: number; readonly fingerprint: string }>()
   #highWatermark = 0
   #logStartOffset = 0
   #acknowledgedEnd = 0
   #trimmedBelow = 0
   #forgotten = false
-  /** A power loss may have taken the newest records of a relaxed topic; the next marks say which. */
+  /**
+   * Whether the newest records may have been lost, as on a relaxed topic after a power loss. The next 'marks' event
+   * shows the new end.
+   */
   #unsure = false
-  /** It has lost records as it may, and sequences of producers with them. */
+  /** Whether the partition may have legitimately lost records, and producer sequence numbers with them. */
   #isForgetful = false
   #drained: Drained | null = null
-  /** What cannot be read, as `[from, to)`. */
+  /** The offset range `[from, to)` that is unreadable because its object is missing. */
   #missing: readonly [number, number] | null = null
 
   constructor(key: PartitionKey, rules: PartitionRules, around: Surroundings) {
@@ -64,7 +67,7 @@ export class PartitionOracle {
     this.#around = around
   }
 
-  /** It is being deleted: whatever happens to it now is fine. */
+  /** Stops all checks, because the partition is being deleted. */
   forget(): void {
     this.#forgotten = true
   }
@@ -78,7 +81,7 @@ export class PartitionOracle {
     this.#isForgetful ||= this.#rules.relaxed
   }
 
-  /** Damage took the end of the log, and an operator said to go on. */
+  /** Notes that corruption destroyed the end of the log, and that the operator accepted the loss. */
   lossAccepted(): void {
     this.#unsure = true
   }
@@ -168,7 +171,10 @@ export class PartitionOracle {
     return from <= offset && offset < to
   }
 
-  /** An answer holds whole batches, without a gap, from the one that contains what was asked for, below the watermark. */
+  /**
+   * Checks that a response holds whole, contiguous batches, starting with the one that contains the requested offset
+   * and ending at or below the high watermark.
+   */
   #checkRange(from: number, read: Read): void {
     const { batches, marks } = read
     if (typeof batches === 'string') {
@@ -199,7 +205,7 @@ export class PartitionOracle {
     }
   }
 
-  /** What is stored was sent to this very partition, and its offsets never held anything else. */
+  /** Checks that a stored batch was sent to this partition, and that its offsets never held another batch. */
   #checkStored(batch: StoredBatch): void {
     const sent = this.#sent.get(batch.fingerprint)
     if (sent === undefined) {
@@ -237,7 +243,7 @@ export class PartitionOracle {
     this.#observe(marks, this.reading(0))
   }
 
-  /** A relaxed topic came back shorter, as it may. */
+  /** Forgets the records from `end` on, which the partition has legitimately lost. */
   #cut(end: number): void {
     this.#unsure = false
     this.#highWatermark = Math.min(this.#highWatermark, end)
@@ -249,7 +255,7 @@ export class PartitionOracle {
     }
   }
 
-  /** The end was lost to damage that was reported. Its offsets stay taken. */
+  /** Lowers the expected end after reported corruption destroyed the last records. Their offsets must not be reused. */
   #lower(end: number): void {
     this.#highWatermark = Math.min(this.#highWatermark, end)
     this.#acknowledgedEnd = Math.min(this.#acknowledgedEnd, end)
@@ -286,7 +292,10 @@ export class PartitionOracle {
     this.#observe({ highWatermark, logStartOffset }, this.reading(0))
   }
 
-  /** What went must have been trimmed, or have been old enough, or have had enough behind it. */
+  /**
+   * Checks that each deleted batch was trimmed by a client, exceeded the time retention, or exceeded the size
+   * retention.
+   */
   #checkDeletion(logStartOffset: number): void {
     const { retentionMs, retentionBytes, stampsAppendTime } = this.#rules
     const deadlineMs = retentionMs < 0 ? Number.NEGATIVE_INFINITY : this.#around.maxWallMs - retentionMs
@@ -309,7 +318,7 @@ export class PartitionOracle {
     }
   }
 
-  /** No less than the bytes that may lie at and behind an offset. */
+  /** An upper bound on the bytes stored at and after an offset. */
   #bytesFrom(offset: number): number {
     const below = new Set<string>()
     for (const [at, owner] of this.#owners) if (at < offset) below.add(owner.fingerprint)
@@ -318,7 +327,7 @@ export class PartitionOracle {
     return bytes
   }
 
-  // --- everything at once ---
+  // --- checks of the whole log ---
 
   drained(drained: Drained): void {
     if (this.#forgotten) return
@@ -354,7 +363,10 @@ export class PartitionOracle {
     }
   }
 
-  /** Idempotent producers: every sequence once, in order, without a gap, newer epochs behind older ones. */
+  /**
+   * Checks idempotent producers: each sequence number occurs once, in order and without a gap, and epochs never
+   * decrease.
+   */
   #checkProducers({ batches, damaged }: Drained): void {
     const latest = new Map<number, SentBatch>()
     for (const stored of batches) {
@@ -381,7 +393,7 @@ export class PartitionOracle {
     }
   }
 
-  /** Nothing is there more often than it was sent. */
+  /** Checks that no batch is stored more often than it was sent. */
   #checkCopies({ batches }: Drained): void {
     const copies = new Map<string, number>()
     for (const { fingerprint, base } of batches) {
@@ -398,11 +410,11 @@ export class PartitionOracle {
 
   end(): void {
     if (this.#forgotten || this.#drained === null) return
-    // Refusals may have come after what was read.
+    // Checks again, because rejections may have arrived after the last read.
     this.#checkCopies(this.#drained)
   }
 
-  // --- by time ---
+  // --- timestamp lookups ---
 
   foundByTime(timestampMs: number, found: FoundOffset | null): void {
     if (this.#forgotten) return

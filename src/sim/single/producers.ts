@@ -1,4 +1,4 @@
-/** Clients that send: plain ones that forget what they sent, idempotent ones that send again until they know. */
+/** Simulated producers. Non-idempotent ones never retry; idempotent ones retry until they know the outcome. */
 import type { Prng } from '../../base/prng.ts'
 import type { Acks } from '../../engine/api/storage.ts'
 import type { MadeBatch, Partition, SendResult, Workload } from './workload.ts'
@@ -8,11 +8,11 @@ const sequenceCount = 2 ** 31
 export interface Pace {
   /** Mean pause between requests. */
   readonly pauseMs: number
-  /** Requests under way at once. */
+  /** The maximum number of requests in flight. */
   readonly pipelined: number
 }
 
-/** Sends to any partition, never again what failed. */
+/** Sends to random partitions, and never retries a failed batch. */
 export async function plainProducer(workload: Workload, prng: Prng, pace: Pace): Promise<void> {
   let underWay = 0
   while (!workload.stopping && workload.sendsLeft > 0) {
@@ -33,9 +33,9 @@ export async function plainProducer(workload: Workload, prng: Prng, pace: Pace):
 }
 
 /**
- * An idempotent producer of one partition after the other. It sends up to five batches ahead; when one of them is not
- * acknowledged it sends those that are open again, one by one and in order, until they are or until it gives up and begins a
- * new epoch.
+ * An idempotent producer that writes to one partition at a time, with up to five batches in flight. If one is not
+ * acknowledged, it retries the open batches one by one and in order. It continues until they are acknowledged, or gives
+ * up and bumps its epoch.
  */
 export async function idempotentProducer(workload: Workload, prng: Prng, pace: Pace): Promise<void> {
   while (!workload.stopping && workload.sendsLeft > 0) {
@@ -54,7 +54,7 @@ export async function idempotentProducer(workload: Workload, prng: Prng, pace: P
   }
 }
 
-/** What an idempotent producer remembers. */
+/** The state of an idempotent producer for one partition. */
 class Session {
   readonly #workload: Workload
   readonly #prng: Prng
@@ -70,7 +70,8 @@ class Session {
     this.#prng = prng
     this.#partition = partition
     this.#id = id
-    // A broker takes any first sequence of a producer that it does not know; so the end of the range is soon reached.
+    // A broker accepts any first sequence number from an unknown producer, so some producers start just before the
+    // wraparound.
     this.#sequence = prng.chance(0.1) ? sequenceCount - prng.between(1, 20) : 0
   }
 
@@ -86,7 +87,9 @@ class Session {
     if (this.#prng.chance(0.03)) await this.#newEpoch()
   }
 
-  /** False when the producer gave up, and everything still open with it. */
+  /**
+   * Retries a batch until it is acknowledged. Returns false if the producer gave up, which abandons all open batches.
+   */
   async #sendUntilKnown(made: MadeBatch): Promise<boolean> {
     for (let attempt = 0; this.#isWanted(); attempt++) {
       const result = await this.#send(made, true)
@@ -105,14 +108,14 @@ class Session {
     return !this.#workload.stopping && this.#workload.partitions.includes(this.#partition)
   }
 
-  /** The answer was lost, as far as this client is concerned: it sends an acknowledged batch again. */
+  /** Resends an acknowledged batch, as if its response had been lost. */
   async #repeat(): Promise<void> {
     const made = this.#prng.pick(this.#acknowledged)
     this.#workload.world.count('repeated sends')
     await this.#send(made, true)
   }
 
-  /** Begins anew, and perhaps lets something that was still on its way under the old epoch arrive late. */
+  /** Bumps the epoch, and sometimes lets a batch of the old epoch arrive late. */
   async #newEpoch(): Promise<void> {
     const late = this.#make()
     this.#epoch += 1

@@ -1,13 +1,13 @@
-/** Clients that read: at the tail as records come, and from anywhere in the log. */
+/** Simulated consumers. Some follow the end of the log, and others read from random offsets. */
 import type { Prng } from '../../base/prng.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Partition, Workload } from './workload.ts'
 import type { Process } from './world.ts'
 
-/** Longer than any change may go unannounced. */
+/** Longer than the notification of any change may take. */
 const pollMs = 1000
 
-/** Follows a partition from the moment it comes on, waking up when there is news. */
+/** Follows a partition from its current high watermark, and wakes up when new records arrive. */
 export async function tailReader(workload: Workload, prng: Prng): Promise<void> {
   while (!workload.stopping) {
     const process = await workload.admitted()
@@ -45,7 +45,10 @@ async function followTail(
   }
 }
 
-/** Waits until the partition says that there is news; it must say so when there is. */
+/**
+ * Waits for the partition's change notification, and returns whether there are new records. New records without a
+ * notification are an anomaly.
+ */
 async function somethingNew(
   workload: Workload,
   store: PartitionStore,
@@ -67,7 +70,7 @@ async function somethingNew(
   return store.highWatermark > position
 }
 
-/** Reads a stretch from a random offset, again and again. */
+/** Repeatedly reads a range of records from a random offset. */
 export async function catchUpReader(workload: Workload, prng: Prng): Promise<void> {
   while (!workload.stopping) {
     await workload.world.sleep(prng.between(1, 60))
@@ -87,7 +90,7 @@ export async function catchUpReader(workload: Workload, prng: Prng): Promise<voi
       })
       const end = result?.batches.at(-1)?.end
       if (end === undefined) break
-      // Often in the middle of a batch.
+      // Sometimes continues in the middle of a batch.
       position = prng.chance(0.2) ? Math.max(end - 1, position) : end
     }
   }

@@ -1,4 +1,7 @@
-/** What an operator does whose disk is lost: `--restore`, for as often as it takes. A store that is empty is a first start's. */
+/**
+ * Restores a lost disk from the object store as an operator would with `--restore`, retrying as needed. An empty store
+ * means that this is a first start.
+ */
 
 import { loadIdentity } from '../../cluster/identity.ts'
 import { StoredOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'

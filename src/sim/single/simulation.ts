@@ -1,4 +1,4 @@
-/** One run: a world, its clients, and the story that a scenario tells with them. */
+/** One run of the single-node simulator: a `World`, its clients, and the steps with which a scenario drives them. */
 import { Prng } from '../../base/prng.ts'
 import type { Timer } from '../../io/clock.ts'
 import type { TraceSink } from '../fakes/scheduler.ts'
@@ -18,7 +18,7 @@ import { type Crowd, commitPaceOf, drawCrowd, drawProfile, drawTuning, type Node
 import { type Profile, Workload } from './workload.ts'
 import { type Counts, inFull, type OpenNode, World } from './world.ts'
 
-/** How a scenario differs from what the seed would draw. */
+/** The settings in which a scenario overrides what the seed would draw. */
 export interface Overrides {
   readonly tuning?: Partial<NodeTuning>
   readonly profile?: Partial<Profile>
@@ -27,7 +27,7 @@ export interface Overrides {
 
 export interface Scenario {
   readonly name: string
-  /** What it shows, in a sentence. */
+  /** What the scenario demonstrates, in one sentence. */
   readonly title: string
   readonly overrides?: (prng: Prng) => Overrides
   readonly run: (simulation: Simulation) => Promise<void>
@@ -48,7 +48,7 @@ export interface RunReport {
   readonly events: number
   readonly virtualMs: number
   readonly counts: Counts
-  /** What everything looked like when it broke, where the world can say it. */
+  /** A dump of the state at the failure, if the simulator provides one. */
   readonly state?: string
 }
 
@@ -84,7 +84,7 @@ export class Simulation {
     this.transactions = transactions === null ? null : new TransactionWorkload(groundOf(this.workload), transactions)
   }
 
-  /** Creates the topics and sends the clients in. */
+  /** Creates the topics and starts the clients. */
   async populate(): Promise<void> {
     for (const plan of this.workload.profile.plans) await this.until(this.workload.createTopic(plan), 60_000)
     const { crowd, workload } = this
@@ -124,8 +124,8 @@ export class Simulation {
   }
 
   /**
-   * Starts a process and looks at every partition before any client does. A start may fail while faults are about; where it
-   * fails again and again without one, something is broken. False when no process runs now.
+   * Starts a process, and records every partition's offsets before any client runs. Returns false if no process is
+   * running afterwards. A start may fail while faults are active, but repeated failures without a fault are an anomaly.
    */
   async start(): Promise<boolean> {
     const { world, workload } = this
@@ -136,7 +136,7 @@ export class Simulation {
       const refused = (world.counts.get('refused starts') ?? 0) > failures
       const isWell = world.faults.length === 0 && world.files.freeBytes > plentyBytes
       this.#failedStarts = refused && isWell ? this.#failedStarts + 1 : 0
-      // Without its metadata a node that was damaged may refuse to start for good.
+      // A damaged node that has lost its metadata may permanently refuse to start.
       if (this.#failedStarts > 2) {
         if (!world.damaged) world.broken('refuses to start', inFull(world.lastFailure))
         throw new EndOfStory('the node does not start')
@@ -150,14 +150,14 @@ export class Simulation {
     return true
   }
 
-  /** Starts until it works, with the faults gone if need be. */
+  /** Retries the start until it succeeds, and ends all faults if it keeps failing. */
   async startForSure(): Promise<void> {
     for (let attempt = 0; !(await this.start()); attempt++) {
       if (attempt >= 3) this.heal()
     }
   }
 
-  /** Reads and checks everything while the clients wait outside. */
+  /** Reads and checks everything while the clients are paused. */
   async verify(): Promise<boolean> {
     this.world.count('verifications')
     const isRead = (await this.until(verifyAll(this.workload, this.prng), 120_000)) === true
@@ -167,7 +167,10 @@ export class Simulation {
     return isRead
   }
 
-  /** As a whole when the clients are done; before that they look at what they read. */
+  /**
+   * Verifies all transactions together once the clients have stopped. Until then, the clients only check what they
+   * read.
+   */
   async #verifyTransactions(all: TransactionWorkload): Promise<void> {
     const { process } = this.world
     if (!this.workload.stopping || process === null || this.world.damaged) return
@@ -180,12 +183,12 @@ export class Simulation {
       this.world.broken('stuck', 'transactions cannot be looked at when all is well')
   }
 
-  /** Sets something going wrong in a while, unless all is healed before. */
+  /** Schedules a fault. `heal` cancels it. */
   later(delayMs: number, task: () => void): void {
     this.#troubles.push(this.world.scheduler.after(delayMs, task))
   }
 
-  /** No fault from here on. */
+  /** Ends all faults. */
   heal(): void {
     for (const trouble of this.#troubles.splice(0)) trouble.cancel()
     this.world.faults.length = 0
@@ -195,7 +198,7 @@ export class Simulation {
     this.world.bucket?.heal()
   }
 
-  /** Every partition must take a batch again, within its time and by itself. */
+  /** Checks that every partition accepts a batch again, within a time limit and without intervention. */
   async probe(): Promise<void> {
     const { world, workload } = this
     workload.setDoors(true)
@@ -218,7 +221,7 @@ export class Simulation {
     }
   }
 
-  /** The clients stop; what they asked must be answered. */
+  /** Stops the clients, and checks that all their pending requests get a response. */
   async rest(): Promise<void> {
     const { world, workload } = this
     workload.stopping = true
@@ -228,7 +231,7 @@ export class Simulation {
     if (!rested) world.broken('stuck', `never answered: ${[...workload.open.values()].slice(0, 5).join('; ')}`)
   }
 
-  /** A clean stop: no new requests, those under way are answered, then the node closes. */
+  /** Shuts down gracefully: blocks new requests, waits for those in flight, and then closes the node. */
   async stop(): Promise<void> {
     const { world, workload } = this
     workload.setDoors(false)
@@ -240,7 +243,10 @@ export class Simulation {
     await world.close()
   }
 
-  /** The end of every story: all is healed, all is checked, once as it is and once after a clean restart. */
+  /**
+   * The final phase of every scenario: ends all faults, and verifies everything both before and after a graceful
+   * restart.
+   */
   async finish(): Promise<void> {
     const { world, workload } = this
     this.heal()
@@ -266,7 +272,10 @@ export class Simulation {
     if (world.damaged) await this.#acceptLoss()
   }
 
-  /** After damage some partitions may take nothing more; when an operator accepts the loss, all do. */
+  /**
+   * After corruption, some partitions may reject writes. Checks that all accept writes once the operator accepts the
+   * data loss.
+   */
   async #acceptLoss(): Promise<void> {
     const { world } = this
     world.acceptsDataLoss = true
@@ -276,7 +285,7 @@ export class Simulation {
     await this.stop()
   }
 
-  /** A node that is left alone cleans up behind itself. */
+  /** Checks that an idle node deletes its obsolete files. */
   async #checkLeftovers(): Promise<void> {
     const { world, workload } = this
     const { process } = world
@@ -291,7 +300,10 @@ export class Simulation {
     if (journalBytes > limit) world.broken('leftovers', `the journal has ${journalBytes} bytes; it may have ${limit}`)
   }
 
-  /** Lets time pass until a promise settles; its value, or undefined when it takes too long or its process is gone. */
+  /**
+   * Advances virtual time until the promise settles, and returns its value. Returns undefined if it does not settle
+   * within `limitMs`, for example because its process died.
+   */
   async until<T>(promise: Promise<T>, limitMs: number): Promise<T | undefined> {
     let settled = false
     let value: T | undefined
@@ -309,7 +321,7 @@ export class Simulation {
   }
 }
 
-/** Thrown by what ends a story early; what was broken is in the history. */
+/** Thrown to end a scenario early. Any anomaly is already in the history. */
 export class EndOfStory extends Error {
   override readonly name = 'EndOfStory'
 }

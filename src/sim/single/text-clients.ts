@@ -1,7 +1,10 @@
 /**
- * Clients of the text protocol at a node, over the door itself: some `PUT` numbers, some `GET` them by the shared cursor, and
- * the replies to some never arrive. What must hold is looked at here: what was acknowledged is given out, in one process once
- * only; and when all is given out and the process was stopped in order, nothing comes again.
+ * Clients of the text protocol, which call the node's text service directly. Writers `PUT` numbers and readers `GET`
+ * them through the shared cursor; some replies are lost. This file checks three guarantees:
+ *
+ * - Every acknowledged number is delivered.
+ * - No process delivers a number twice.
+ * - After everything was delivered and the process shut down gracefully, nothing is delivered again.
  */
 import type { Prng } from '../../base/prng.ts'
 import { parseCommand } from '../../broker/text/commands.ts'
@@ -9,7 +12,7 @@ import type { TextReply } from '../../broker/text/text-service.ts'
 import type { Workload } from './workload.ts'
 import { inFull, type Process, type World } from './world.ts'
 
-/** Nobody else sends to it. */
+/** Only the text clients write to this topic. */
 export const textTopic = 'texts'
 
 export interface TextPlan {
@@ -20,7 +23,7 @@ export interface TextPlan {
   readonly pauseMs: number
 }
 
-/** How long the last commits may take once all is well. */
+/** How long the last commits may take once the faults have ended. */
 const commitsMs = 3_000
 const drainMax = 10_000
 
@@ -29,12 +32,12 @@ export class TextWorkload {
   readonly #workload: Workload
   #puts = 0
   readonly #acknowledged = new Set<string>()
-  /** The processes that each number was given out by, and its reply sent. */
+  /** For each number, the processes that delivered it in a reply that was sent. */
   readonly #sent = new Map<string, Set<number>>()
   #requests = 0
-  /** Records that are asked for, or given out and their reply on its way. */
+  /** The number of `GET` requests in flight, including those whose reply is still being sent. */
   #underWay = 0
-  /** Nothing was put since all was given out and committed. */
+  /** Whether everything was delivered and committed, with no `PUT` since. */
   #isDrained = false
 
   constructor(workload: Workload, plan: TextPlan) {
@@ -75,7 +78,7 @@ export class TextWorkload {
       this.#underWay++
       const reply = await this.#ask(process, `GET ${textTopic}`)
       await this.world.sleep(prng.float() * 5)
-      // The process may have ended before its reply was out, or the connection.
+      // The process or the connection may have ended before the reply was sent.
       if (reply !== null && process.alive) this.#settle(process, reply, !prng.chance(0.1))
       this.#underWay--
       const isIdle = reply === null || !reply.text.startsWith('OK')
@@ -83,19 +86,22 @@ export class TextWorkload {
     }
   }
 
-  /** Everything that was acknowledged is given out; on the second look, after a restart in order, nothing is left. */
+  /**
+   * Drains the topic, and checks that every acknowledged number was delivered. On the second call, after a graceful
+   * restart, nothing may be left.
+   */
   async verify(): Promise<void> {
     const { world } = this
     const { process } = world
     if (process === null || world.damaged) return
-    // What a client has in its hands may come back.
+    // Waits for the replies in flight, because an unsent reply returns its record to the cursor.
     while (this.#underWay > 0 && process.alive) await world.sleep(1)
     const wasDrained = this.#isDrained
     for (let i = 0; i < drainMax; i++) {
       const reply = await this.#ask(process, `GET ${textTopic}`)
       if (reply === null || !process.alive) return
       if (reply.text === 'EMPTY') break
-      // What cannot be read or committed for now will be.
+      // Errors of reads or commits are temporary, so skip the check.
       if (!reply.text.startsWith('OK ')) return
       if (wasDrained) world.broken('given out again', `${reply.text.slice(3)}, after a stop in order`)
       this.#settle(process, reply, true)
@@ -120,9 +126,9 @@ export class TextWorkload {
     this.#sent.set(value, lives.add(life))
   }
 
-  /** Null: the process ended. */
+  /** Resolves to null if the process ended or rejected the request. */
   async #ask(process: Process, command: string): Promise<TextReply | null> {
-    // Beside the numbers of other requests.
+    // The fraction keeps these request numbers distinct from those of other clients.
     const request = ++this.#requests + 0.5
     this.#workload.open.set(request, command)
     const answer = await this.world.ask(process, () => process.node.text.run(parseCommand(command)))
@@ -130,7 +136,7 @@ export class TextWorkload {
     if (answer.kind === 'answered') return answer.value
     if (answer.kind === 'failed') {
       const { code } = answer.error as { code?: string }
-      // The node is about to end, and says why itself.
+      // With these codes the node is about to stop, and reports the reason itself.
       if (code !== 'CLOSED' && code !== 'DISK_FAILED') {
         this.world.broken('rejected request', `${command}: ${inFull(answer.error)}`)
       }

@@ -1,4 +1,4 @@
-/** Planted bugs of transactions; the others are in `mutant-list.ts`. */
+/** Planted bugs in transactions. The others are in `mutant-list.ts`. */
 import type { Mutant } from './mutant.ts'
 
 export const transactionMutants: readonly Mutant[] = [

@@ -1,4 +1,4 @@
-/** Transactional clients at one node: they use the same contracts as its request handlers. */
+/** Connects the transactional clients to a single node, through the same interfaces that its request handlers use. */
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { readInOrder, wantedFrom } from '../../broker/records/fetch-read.ts'
@@ -28,7 +28,7 @@ export function groundOf(workload: Workload): Ground {
     broken: (kind, text) => world.broken(kind, text),
     async ask(what, request) {
       const process = await workload.admitted()
-      // Beside the numbers of other requests.
+      // The fraction keeps these request numbers distinct from those of other clients.
       const number = ++requests + 0.25
       workload.open.set(number, what)
       const answer = await world.ask(process, () => request(serverOf(process.node)))
@@ -36,7 +36,7 @@ export function groundOf(workload: Workload): Ground {
       if (answer.kind === 'answered') return answer.value
       if (answer.kind === 'failed') {
         const { code } = answer.error as { code?: string }
-        // The node is about to end, and says why itself.
+        // With these codes the node is about to stop, and reports the reason itself.
         if (code !== 'CLOSED' && code !== 'DISK_FAILED')
           world.broken('rejected request', `${what}: ${inFull(answer.error)}`)
       }
@@ -45,7 +45,7 @@ export function groundOf(workload: Workload): Ground {
   }
 }
 
-/** Each over as many processes as it takes. */
+/** Creates both topics, retrying across node restarts. */
 export async function makeTopics(workload: Workload, plan: TransactionsPlan): Promise<void> {
   const configs = new Map([['segment.bytes', String(plan.segmentBytes)]])
   if (plan.isTiered === true) configs.set('remote.storage.enable', 'true')

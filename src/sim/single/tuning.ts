@@ -1,7 +1,7 @@
 /**
- * What a run is like: sizes, topics, clients, weather. Everything is drawn from the seed, small enough that files roll, fill
- * up and are recycled many times in a second, and uneven on purpose: a run that has all features at once rarely goes deep
- * into any of them.
+ * The parameters of a run: sizes, topics and clients, all drawn from the seed. Sizes are so small that files roll, fill
+ * up and are recycled many times a second. The mix is deliberately uneven, because a run with all features at once
+ * rarely goes deep into any of them.
  */
 
 import type { Prng } from '../../base/prng.ts'
@@ -17,7 +17,7 @@ import type { Pace } from './producers.ts'
 import type { TextPlan } from './text-clients.ts'
 import type { Profile, TopicPlan } from './workload.ts'
 
-/** The sizes of a node. */
+/** The size limits and intervals of a node. */
 export interface NodeTuning {
   readonly journalFileBytes: number
   readonly journalFirstFileBytes: number
@@ -30,24 +30,24 @@ export interface NodeTuning {
   readonly flushRunBytesMax: number
   readonly flushThinBytes: number
   readonly flushIdleMs: number
-  /** Longer batches go straight to their segment files; 0 for none. */
+  /** Larger batches bypass the journal and go straight to their segment files. 0 disables this. */
   readonly straightBytesMin: number
-  /** Also in a cluster. Left out for no. */
+  /** Whether batches bypass the journal in a cluster too. Defaults to false. */
   readonly clusterWritesOnce?: boolean
-  /** Left out for none. */
+  /** If omitted, there is no read-ahead. */
   readonly readAhead?: ReadAheadSettings
   readonly openFilesMax: number
   readonly retentionCheckMs: number
-  /** Of the topic that groups write to. */
+  /** The partition count of the offsets topic. The next three fields also apply to that topic. */
   readonly offsetsPartitions: number
   readonly offsetsSegmentBytes: number
   readonly offsetsRewriteBytesMin: number
   readonly offsetsRewriteBatchBytes: number
-  /** Left out for none: what is sent stays. */
+  /** If omitted, compaction is off and every record stays. */
   readonly compaction?: CompactionSettings
-  /** Of runs with an object store. */
+  /** The tiered storage settings, for runs with an object store. */
   readonly archive?: ArchiveSettings
-  /** The broker's default of `tidelog.flush` is `store`. */
+  /** Whether the broker's default for `tidelog.flush` is `store`. */
   readonly isStoredByDefault?: boolean
 }
 
@@ -58,9 +58,9 @@ export interface Crowd {
   readonly catchUpReaders: number
   readonly admin: AdminHabits | null
   readonly groups: GroupsPlan | null
-  /** In a scenario of its own only. */
+  /** Set only in the scenario for the text protocol. */
   readonly text: TextPlan | null
-  /** In a scenario of their own only. */
+  /** Set only in the scenarios for transactions. */
   readonly transactions: TransactionsPlan | null
 }
 
@@ -85,12 +85,15 @@ export function drawTuning(prng: Prng): NodeTuning {
     offsetsRewriteBytesMin: prng.pick([1000, 5000, 50_000]),
     offsetsRewriteBatchBytes: prng.pick([200, 200, 1000, 100_000]),
   }
-  // Follows from the rest: another draw would make other runs of all seeds.
+  // Derived from the other values, because one more random draw would change the run of every seed.
   const straightBytesMin = drawn.cacheBytes === 131_072 ? drawn.flushRunBytes / 4 : 0
   return { ...drawn, straightBytesMin }
 }
 
-/** In half of the runs the journal waits for more batches, and much more readily than in production. */
+/**
+ * In half of the runs, the journal delays a sync to wait for more batches, and does so much more readily than in
+ * production.
+ */
 export function commitPaceOf(seed: number): CommitPaceSettings | undefined {
   if (Math.floor(seed / 32) % 2 === 0) return undefined
   return { intervalMs: seed % 3 === 0 ? 20 : 6, periodMs: 50, recordsMin: 1, groupsMin: 1, bytesMax: 8192 }
@@ -128,14 +131,17 @@ function drawTopic(prng: Prng, name: string): TopicPlan {
   const partitions = prng.between(1, 5)
   if (prng.chance(0.15)) return { name, partitions, configs, rules: packed(prng, configs, rules) }
   if (prng.chance(0.1)) {
-    // Nothing of it is too old, or too much.
+    // Retention by time or size does not apply to a topic that is only compacted.
     configs.set('cleanup.policy', 'compact')
     return { name, partitions, configs, rules: { ...rules, compacts: true, retentionMs: -1, retentionBytes: -1 } }
   }
   return { name, partitions, configs, rules }
 }
 
-/** A topic whose batches are all of one codec. How long they come to be is nobody's guess, so that no limit goes by that. */
+/**
+ * Makes a topic store all batches with one codec. Their stored sizes are unpredictable, so size-based limits are
+ * lifted.
+ */
 function packed(prng: Prng, configs: Map<string, string>, rules: PartitionRules): PartitionRules {
   const codec = prng.pick(['none', 'gzip', 'zstd'] as const)
   configs.set('compression.type', codec === 'none' ? 'uncompressed' : codec)

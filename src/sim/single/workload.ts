@@ -1,6 +1,7 @@
 /**
- * What clients do to a node: the topics there are, and one function for each kind of request that makes it, notes it in the
- * history and notes its answer. Who calls them when is in `producers.ts`, `readers.ts` and `admin.ts`.
+ * The clients' operations on a node. This file tracks the existing topics, and has one method for each kind of request,
+ * which sends it and records it and its response in the history. `producers.ts`, `readers.ts` and `admin.ts` decide
+ * when they are called.
  */
 
 import { BufferPool, type PooledBuffer } from '../../base/buffer-pool.ts'
@@ -30,13 +31,16 @@ export interface TopicPlan {
 
 export interface Profile {
   readonly plans: readonly TopicPlan[]
-  /** Batches that producers may send in all. */
+  /** Limit on the total number of batches that producers send. */
   readonly sendsMax: number
   readonly recordsMax: number
   readonly fillBytesMax: number
-  /** Readers that catch up always ask for so much, as real consumers do, and no records stay in files. Left out for any sizes. */
+  /**
+   * If set, catch-up readers always request this many bytes, as real consumers do, and no read uses sendfile. If
+   * omitted, read sizes vary.
+   */
   readonly steadyReadBytes?: number
-  /** One batch in so many is this large; 0 for none. */
+  /** One batch in `hugeEvery` has `hugeBytes`. 0 disables huge batches. */
   readonly hugeEvery: number
   readonly hugeBytes: number
   readonly compresses: boolean
@@ -53,9 +57,9 @@ export interface ReadSpec {
   readonly from: number
   readonly bytesMax: number
   readonly minOne: boolean
-  /** Time until the reader looks at what it got, as a slow connection does. */
+  /** The delay before the reader consumes the response, as on a slow connection. */
   readonly lingerMs: number
-  /** It never gives back what it has read. */
+  /** If true, the reader never releases the response's buffers. */
   readonly forgets?: boolean
 }
 
@@ -68,19 +72,23 @@ export interface ReadResult {
 export class Workload {
   readonly world: World
   readonly profile: Profile
-  /** The partitions of topics that nobody has asked to delete. */
+  /** The partitions of topics whose deletion has not been requested. */
   readonly partitions: Partition[] = []
-  /** Requests without an answer, with what they are. */
+  /** Descriptions of the pending requests, by request number. */
   readonly open = new Map<number, string>()
-  /** Set when clients should come to rest. */
+  /** Set when the clients should stop. */
   stopping = false
   sendsLeft: number
   #doorsOpen = true
   #waiting: (() => void)[] = []
-  /** Configs that topics may have, as text: what was acknowledged, and what was asked for since. */
+  /**
+   * The configs that each topic may legitimately have, as text: the last acknowledged ones, and any requested since.
+   */
   readonly #mayHave = new Map<TopicId, string[]>()
   #requests = 0
-  /** Of batches on their way, overwritten when it is given back: so that who still looks at it is found out. */
+  /**
+   * The pool for batches in flight. A buffer is overwritten when it is released, which exposes any use after release.
+   */
   readonly #memory = new BufferPool(1 << 20, true)
   #batches = 0
   #blocksUpTo = 0
@@ -91,7 +99,7 @@ export class Workload {
     this.sendsLeft = profile.sendsMax
   }
 
-  /** Lets clients in, or keeps out those who want to make new requests. */
+  /** Allows or blocks new client requests. */
   setDoors(open: boolean): void {
     this.#doorsOpen = open
     if (open) for (const wake of this.#waiting.splice(0)) wake()
@@ -101,7 +109,7 @@ export class Workload {
     return this.#doorsOpen
   }
 
-  /** The process that runs, once there is one and the doors are open. */
+  /** Waits until a process is running and requests are allowed, and returns that process. */
   async admitted(): Promise<Process> {
     for (;;) {
       const process = await this.world.running()
@@ -112,7 +120,7 @@ export class Workload {
 
   // --- topics ---
 
-  /** Creates a topic, over as many processes as it takes. Null when it was given up. */
+  /** Creates a topic, retrying across node restarts. Returns null if it gives up. */
   async createTopic(plan: TopicPlan): Promise<Topic | null> {
     for (let attempt = 0; attempt < 50; attempt++) {
       const process = await this.admitted()
@@ -159,7 +167,10 @@ export class Workload {
     }
   }
 
-  /** Lets the topic of a partition grow. Where the answer is lost, its new partitions are used when it grows again. */
+  /**
+   * Adds partitions to a partition's topic. If the response is lost, the new partitions are first used after the topic
+   * grows again.
+   */
   async growTopic(process: Process, { topicId, plan }: Partition, by: number): Promise<void> {
     const { storage } = process.node
     const total = (storage.topicById(topicId)?.partitions.length ?? 0) + by
@@ -176,7 +187,7 @@ export class Workload {
     this.#notePartitions(topic, plan)
   }
 
-  /** Gives the topic of a partition other configs, and notes what it may have from then on. */
+  /** Changes the configs of a partition's topic, and records which configs it may have from then on. */
   async configureTopic(process: Process, { topicId, plan }: Partition, changes: readonly [string, string][]) {
     const { storage } = process.node
     const topic = storage.topicById(topicId)
@@ -192,7 +203,10 @@ export class Workload {
     this.#mayHave.set(topicId, [textOf(configs)])
   }
 
-  /** Only one administrator changes configs, so that a topic has what was acknowledged last, or something newer. */
+  /**
+   * Checks that a topic has its last acknowledged configs or newer ones. This holds because only one administrator
+   * changes configs.
+   */
   checkConfigs(topic: Topic, plan: TopicPlan): void {
     const may = this.#mayHave.get(topic.id) ?? [textOf(plan.configs)]
     const has = textOf(topic.configs)
@@ -226,7 +240,8 @@ export class Workload {
     const store = process.node.storage.topicById(partition.topicId)?.partitions[partition.index]
     const wanted = this.partitions.includes(partition)
     if (store === undefined && wanted) {
-      // Damage may have cost the newest changes of topics; the node has to say so, and nothing else is promised then.
+      // Corruption may have destroyed the newest topic changes. The node must report that, and then no guarantees apply
+      // to the partition.
       if (this.world.damageReported) this.world.record({ type: 'deleting', partition: partition.key })
       else this.world.broken('lost topic', `${partition.key} of ${partition.plan.name} is not there`)
       this.partitions.splice(this.partitions.indexOf(partition), 1)
@@ -238,7 +253,7 @@ export class Workload {
     return this.partitions.length === 0 ? null : prng.pick(this.partitions)
   }
 
-  /** A block of producer ids; it must be nobody else's. */
+  /** Allocates a block of producer ids and returns its first id. The block must not overlap an earlier one. */
   async producerId(): Promise<number | null> {
     const process = await this.admitted()
     const answer = await this.world.ask(process, () => process.node.storage.allocateProducerIds())
@@ -281,7 +296,7 @@ export class Workload {
     return { bytes, sent }
   }
 
-  /** Sends once, to the process that runs; `dead` when it ends before it answers. */
+  /** Sends a batch once, to the running process. Returns `dead` if the process ends before it responds. */
   async send(prng: Prng, partition: Partition, made: MadeBatch, acks: Acks, inOrder: boolean): Promise<SendResult> {
     const process = await this.admitted()
     const store = this.store(process, partition)
@@ -326,19 +341,19 @@ export class Workload {
     this.world.record({ type: 'reading', request, partition: partition.key, from })
     this.world.count('reads')
     this.open.set(request, `read of ${partition.key} from ${from}`)
-    // Every other one goes to a socket.
+    // Every second read is treated as going straight to a socket, so that it may use sendfile.
     const isUnseen = request % 2 === 0 && this.profile.steadyReadBytes === undefined
     const answer = await this.world.ask(process, () => store.read({ from: from as Offset, bytesMax, minOne, isUnseen }))
     this.open.delete(request)
     if (answer.kind === 'failed') this.#noteFailure('read', answer.error)
     if (answer.kind !== 'answered') return null
     const { records, highWatermark, logStartOffset, release, isLate } = answer.value
-    // The records come from the object store, and are asked for again.
+    // The records are still being fetched from the object store, so the reader must retry.
     const error = isLate === true ? 'KAFKA_STORAGE_ERROR' : answer.value.error
     if (isLate === true) this.world.count('late reads')
     const marks = { highWatermark, logStartOffset }
     const isInFile = records instanceof RecordsInFile
-    // Long enough for its segment to be deleted, written to, cut off or compacted.
+    // For a sendfile read, waits long enough for its segment to be deleted, appended to, truncated or compacted.
     if (lingerMs > 0) await this.world.sleep(isInFile ? 40 * lingerMs : lingerMs)
     const bytes = isInFile ? await sentFrom(records) : Buffer.concat(records.chunks as Buffer[])
     if (bytes === null) return null
@@ -375,7 +390,9 @@ export class Workload {
     this.world.record({ type: 'trimmed', partition: partition.key, before, logStartOffset })
   }
 
-  /** A search by time; only while nothing else goes on, behind a drain that began at `start`. */
+  /**
+   * Looks up an offset by timestamp. Valid only while no other client is active, after a drain that began at `start`.
+   */
   async findByTime(process: Process, partition: Partition, timestampMs: number | null, start: number): Promise<void> {
     const store = this.store(process, partition)
     if (store === null || store.logStartOffset !== start) return
@@ -383,7 +400,7 @@ export class Workload {
       timestampMs === null ? store.findMaxTimestamp() : store.findByTime(timestampMs),
     )
     if (answer.kind === 'failed') this.#noteFailure('find by time', answer.error)
-    // Retention may have moved the log start meanwhile: then either answer is right.
+    // Skips the check if retention advanced the log start offset meanwhile, because either result is then correct.
     if (answer.kind !== 'answered' || store.logStartOffset !== start) return
     this.world.count('searches by time')
     const found = toFound(answer.value)
@@ -391,7 +408,10 @@ export class Workload {
     else this.world.record({ type: 'found by time', partition: partition.key, timestampMs, found })
   }
 
-  /** The contract has answers for everything that can happen to a healthy program; only a stopping node may reject. */
+  /**
+   * Records a request that threw. The storage interface has a result for everything that can happen to a correct
+   * program, so only a stopping node may throw.
+   */
   #noteFailure(what: string, error: Error): void {
     this.world.count(`rejected: ${what} ${(error as { code?: string }).code ?? error.name}`)
     if ((error as { code?: string }).code === 'CLOSED') return
@@ -406,11 +426,11 @@ function textOf(configs: ReadonlyMap<string, string>): string {
     .join(' ')
 }
 
-/** What a client gets of records that went to its socket out of their file. */
+/** Returns the bytes that a client would receive from a sendfile of these records. */
 async function sentFrom({ place, length }: RecordsInFile): Promise<Buffer | null> {
   const bytes = Buffer.alloc(length)
   const count = await place.file.read(bytes, place.position)
-  // The machine that had it is off.
+  // No bytes means that the machine has lost power.
   return count === 0 ? null : bytes.subarray(0, count)
 }
 
@@ -418,7 +438,7 @@ function toFound(record: FoundRecord | null): FoundOffset | null {
   return record === null ? null : { offset: record.offset, timestampMs: record.timestampMs }
 }
 
-/** The bytes as a socket would have given them: a copy, in one piece of a larger chunk or in several. */
+/** Copies the bytes as a socket would deliver them: as one slice of a larger buffer, or as several. */
 function asReceived(prng: Prng, bytes: Buffer, memory: BufferPool): { chunks: Buffer[]; release: () => void } {
   const before = prng.chance(0.5) ? prng.between(0, 100) : 0
   const behind = prng.chance(0.3) ? 5000 : 0

@@ -1,8 +1,10 @@
 /**
- * One machine and the processes that live on it one after the other. The world opens a node on the simulated disk and clock,
- * ends it when the scenario, a fault or the node itself says so, and keeps the history that the checker reads.
+ * One simulated machine and the processes that run on it in succession. The world opens a node on the simulated disk
+ * and clock, and ends it at the request of the scenario, a fault or the node itself. It also keeps the history that the
+ * checker reads.
  *
- * A dead process's operations never resolve and its timers never run; whoever waits for it is told that it died.
+ * A dead process's operations never resolve and its timers never fire. Callers that wait for it are notified that it
+ * died.
  */
 import type { Backups } from '../../backup/backups.ts'
 import { invariant } from '../../base/invariant.ts'
@@ -27,16 +29,16 @@ import type { HistoryEvent } from './history.ts'
 /** A node under test. */
 export interface Node {
   readonly storage: Storage
-  /** As this node knows it. */
+  /** The metadata as this node knows it. */
   readonly metadata: () => Metadata
   readonly groups: GroupCoordinator
   readonly backups: Backups
   readonly transactions: TransactionCoordinator
   readonly verifier: TransactionVerifier
   readonly appends: TransactionalAppends
-  /** The text protocol's door, made when it is first asked for. */
+  /** The text protocol's service, created on first use. */
   readonly text: TextDoor
-  /** A clean stop. */
+  /** Shuts the node down gracefully. */
   close(): Promise<void>
 }
 
@@ -44,13 +46,13 @@ export interface NodeParts {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
-  /** Null where the run has no object store. */
+  /** Null if the run has no object store. */
   readonly store: ObjectStore | null
-  /** The node cannot go on; its process ends. */
+  /** Called when the node cannot continue. Its process then ends. */
   onFailure(error: Error): void
-  /** An operator has accepted that damage cost records. */
+  /** Whether the operator has accepted the loss of records to corruption. */
   readonly acceptsDataLoss: boolean
-  /** What a person should hear of. */
+  /** Called with events that an operator should see. */
   onReport(event: { readonly event: string; readonly what?: string }): void
 }
 
@@ -63,7 +65,7 @@ export interface Process {
   readonly alive: boolean
 }
 
-/** What happened to a request to a process. */
+/** The outcome of a request to a process. */
 export type Answer<T> =
   | { readonly kind: 'answered'; readonly value: T }
   | { readonly kind: 'failed'; readonly error: Error }
@@ -71,14 +73,14 @@ export type Answer<T> =
 
 export type FaultSource = (operation: Operation) => Fault | null
 
-/** How often each thing was reached, for the report of a search. */
+/** Coverage counters, by name, for the report of a search. */
 export type Counts = Map<string, number>
 
 const openLimitMs = 60_000
 const closeLimitMs = 60_000
-/** A node that saw a failed sync is gone within this. */
+/** A node must stop within this time after a failed sync. */
 const failStopLimitMs = 1000
-/** What a node must live through. */
+/** Transient errors that a node must survive. */
 const passingErrors: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE'])
 
 export class World {
@@ -87,23 +89,23 @@ export class World {
   files: FileSystem
   readonly history: HistoryEvent[] = []
   readonly counts: Counts = new Map()
-  /** The first that wants an operation to fail decides. */
+  /** The active faults. The first source that returns a fault for an operation wins. */
   readonly faults: FaultSource[] = []
-  /** What the disk does for as long as it exists, such as lying; nothing heals it. */
+  /** Permanent misbehavior of the disk, such as lying. Healing does not remove it. */
   readonly disposition: FaultSource[] = []
   /** Latencies are multiplied by this. */
   slowness = 1
-  /** What nodes keep old records in. */
+  /** The object store for tiered storage, if the run has one. */
   bucket: SimulatedBucket | null = null
   descriptorsMax = Number.MAX_SAFE_INTEGER
   splitWrites = 0
-  /** Bits were flipped, or files lost. */
+  /** Whether bits were flipped or files were lost. */
   damaged = false
-  /** A node said that something is damaged. */
+  /** Whether the node has reported corruption. */
   damageReported = false
-  /** Nodes are started with the operator's word that damage may cost records. */
+  /** Whether the node is started with the operator's acceptance that corruption may cost records. */
   acceptsDataLoss = false
-  /** Why the node said it could not go on, for scenarios that expect it. */
+  /** The error with which the node last stopped or refused to start, for scenarios that expect one. */
   lastFailure: Error | null = null
   readonly #openNode: OpenNode
   readonly #latency: Prng
@@ -125,7 +127,7 @@ export class World {
     return this.#process?.node == null ? null : (this.#process as Process)
   }
 
-  /** From the next process on there is an object store, which outlives them all. */
+  /** Adds an object store, which the next process uses and which outlives all processes. */
   useStore(): SimulatedBucket {
     this.bucket = new SimulatedBucket(
       this.scheduler.clock(() => true),
@@ -161,7 +163,7 @@ export class World {
     this.record({ type: 'clock jumps', byMs })
   }
 
-  /** Bit rot in one byte of a file. */
+  /** Corrupts one byte of a file. */
   flip(path: string, position: number, mask: number): void {
     this.files.flip(path, position, mask)
     this.#flips.push({ process: this.#processes, position })
@@ -178,7 +180,7 @@ export class World {
     )
   }
 
-  /** A file is gone, or cut to a share of its length. */
+  /** Truncates a file to the fraction `share` of its length, or deletes it if `share` is null. */
   loseFile(path: string, share: number | null): void {
     const bytes = this.files.peek(path)
     this.files.poke(path, bytes.subarray(0, Math.floor(bytes.length * (share ?? 0))))
@@ -191,7 +193,10 @@ export class World {
 
   // --- processes ---
 
-  /** Starts a process and waits until its node is open. False when it ended before that, for which a fault may be the reason. */
+  /**
+   * Starts a process and waits until its node is open. Returns false if the process ended first, perhaps because of a
+   * fault.
+   */
   async start(): Promise<boolean> {
     invariant(this.#process === null, 'one process at a time owns the data directory')
     const live = this.#launch()
@@ -254,12 +259,12 @@ export class World {
     return live
   }
 
-  /** The process is gone at once; what it had written stays. */
+  /** Kills the process immediately. Its completed writes survive. */
   kill(): void {
     this.#end('kill', live => void live.disk.kill())
   }
 
-  /** The machine is off at once; what was not synced may be gone. */
+  /** Cuts the power immediately. Unsynced writes may be lost. */
   losePower(): void {
     this.#end('power', live => {
       const { loss } = live.disk.losePower()
@@ -269,7 +274,7 @@ export class World {
     })
   }
 
-  /** The machine is off while no process runs. */
+  /** Cuts the power while no process runs. */
   losePowerWhileDown(): void {
     invariant(this.#process === null, 'no process runs')
     this.count('power losses while down')
@@ -278,7 +283,7 @@ export class World {
     this.record({ type: 'down', how: 'power' })
   }
 
-  /** The machine comes back with an empty disk, which the next process fills from the object store. */
+  /** Replaces the disk with an empty one, which the next process restores from the object store. */
   replaceDisk(): void {
     invariant(this.#process === null, 'no process runs')
     this.files = new FileSystem()
@@ -286,7 +291,7 @@ export class World {
     this.scheduler.note('the disk is lost', '', 0, 0)
   }
 
-  /** A clean stop, which may be cut short by a fault. */
+  /** Shuts the node down gracefully. A fault may interrupt the shutdown. */
   async close(): Promise<void> {
     const live = this.#process
     if (live?.node == null) return
@@ -321,7 +326,7 @@ export class World {
     for (const wake of live.onEnd.splice(0)) wake()
   }
 
-  /** What the disk noticed of misuse. */
+  /** Records the misuses that the disk has detected. */
   #takeViolations(live: LiveProcess): void {
     for (const violation of live.disk.violations.slice(this.#seenViolations))
       this.broken('misuse of the disk', violation)
@@ -334,7 +339,7 @@ export class World {
     if (!this.damaged) this.broken('false corruption', 'the node reports damage where there is none')
   }
 
-  /** The node gave up: its process ends before anything else happens. */
+  /** Handles a fatal error of the node: its process ends before anything else happens. */
   #nodeFailed(live: LiveProcess, error: Error): void {
     if (!live.alive) return
     this.lastFailure = error
@@ -347,14 +352,14 @@ export class World {
     })
   }
 
-  /** Requests that the running process has not answered. */
+  /** The number of requests to which the running process has not yet responded. */
   get outstanding(): number {
     return this.#process?.onEnd.length ?? 0
   }
 
   // --- waiting ---
 
-  /** Lets time pass. */
+  /** Advances virtual time. */
   run(limitMs: number, done?: () => boolean): Promise<boolean> {
     return this.scheduler.run(limitMs, done)
   }
@@ -363,7 +368,7 @@ export class World {
     return new Promise(resolve => void this.scheduler.after(ms, resolve))
   }
 
-  /** Resolves with the process that runs, as soon as one does. */
+  /** Resolves to the running process, as soon as there is one. */
   async running(): Promise<Process> {
     for (;;) {
       const live = this.process
@@ -372,7 +377,7 @@ export class World {
     }
   }
 
-  /** The answer to a request, or the news that the process died first. */
+  /** Sends a request to a process. Resolves to its outcome, or to `dead` if the process dies first. */
   ask<T>(process: Process, request: () => Promise<T> | T): Promise<Answer<T>> {
     const live = process as LiveProcess
     if (!live.alive) return Promise.resolve({ kind: 'dead' })
@@ -384,7 +389,7 @@ export class World {
         if (at >= 0) live.onEnd.splice(at, 1)
         resolve(live.alive ? answer : { kind: 'dead' })
       }
-      // A request that throws at once is an answer like any other.
+      // A synchronous exception is treated like a rejected promise.
       new Promise<T>(give => give(request())).then(
         value => settle({ kind: 'answered', value }),
         error => settle({ kind: 'failed', error: error as Error }),
@@ -426,7 +431,8 @@ export class World {
     if (passingErrors.has(fault.error)) return
     live.hasReason = true
     if (operation.kind !== 'sync' && operation.kind !== 'writeSynced') return
-    // What other files hold is acknowledged by nobody; their node must only end soon.
+    // Acknowledgements depend only on journal syncs. After a failed sync of another file, the node only has to stop
+    // soon.
     if (operation.path.startsWith('journal/')) this.record({ type: 'sync failed' })
     this.scheduler.after(failStopLimitMs, () => {
       if (live.alive) this.broken('goes on after a failed sync', `of ${operation.path}`)
@@ -455,11 +461,11 @@ interface LiveProcess {
   readonly onEnd: (() => void)[]
   node: Node | null
   alive: boolean
-  /** A fault happened for which a node may stop. */
+  /** Whether a fault has occurred that justifies a stop of the node. */
   hasReason: boolean
 }
 
-/** What an operation says about how far a run got, for the report of a search. */
+/** The coverage counter that a disk operation stands for, if any. */
 function landmarkOf({ kind, path }: Operation): string | null {
   if (kind === 'writeSynced') return 'journal syncs'
   if (kind === 'sync') return path.startsWith('journal/') ? 'journal syncs' : path.endsWith('.log') ? 'flushes' : null
@@ -469,12 +475,12 @@ function landmarkOf({ kind, path }: Operation): string | null {
   return path === 'metadata.tmp' ? 'metadata snapshots' : null
 }
 
-/** Whether an error is one that no disk and no user can cause. */
+/** Whether an error indicates a bug, because no disk and no user can cause it. */
 function isFault(error: Error): boolean {
   return ['InvariantViolation', 'TypeError', 'RangeError', 'ReferenceError'].includes(error.name)
 }
 
-/** An error with what caused it. */
+/** Formats an error with its stack and its causes. */
 export function inFull(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const cause = error.cause === undefined ? '' : `\n  because of ${inFull(error.cause)}`

@@ -1,6 +1,7 @@
 /**
- * Transactional producers, and loops that consume, transform and produce. They do what clients do: try again what may have got lost, abort
- * what went wrong, and are replaced by others of their id when they die. What they had sent may arrive after that, or a second time.
+ * Transactional producers, and consume-transform-produce loops. They behave like real clients: they retry requests that
+ * may have been lost, abort after errors, and are replaced by a new producer with the same transactional id when they
+ * die. Their requests may arrive after that, or twice.
  */
 
 import type { Prng } from '../../base/prng.ts'
@@ -12,7 +13,7 @@ import { inputTopic, outputTopic, type TransactionWorkload } from './workload.ts
 
 const attemptsMax = 60
 
-/** Come again: the outcome is open, or not decided yet. */
+/** Retriable outcomes: the result is unknown or not yet decided. */
 const passing: ReadonlySet<KafkaErrorName | 'no answer'> = new Set([
   'no answer',
   'CONCURRENT_TRANSACTIONS',
@@ -34,14 +35,17 @@ class TransactionalProducer {
   readonly #all: TransactionWorkload
   readonly #prng: Prng
   readonly #id: string
-  /** 2: partitions come into the transaction by being written to, and each transaction has an epoch of its own (KIP-890). */
+  /**
+   * The transaction version. With 2, a write adds its partition to the transaction, and each transaction has its own
+   * epoch (KIP-890).
+   */
   readonly #version: 1 | 2
   #self: Producer | null = null
   readonly #sequences = new Map<string, number>()
   readonly #added = new Set<string>()
   #transaction = -1
   #values = 0
-  /** Requests of former transactions that are still on their way. */
+  /** Requests of earlier transactions that are still in flight. */
   readonly #late: Request[] = []
 
   constructor(all: TransactionWorkload, prng: Prng, id: string) {
@@ -52,7 +56,10 @@ class TransactionalProducer {
     all.ids.add(id)
   }
 
-  /** Becomes the only producer of this id, if it is not yet. False: not now. */
+  /**
+   * Initializes the producer if needed, which fences earlier producers with this id. Returns false if that fails for
+   * now.
+   */
   async ready(): Promise<boolean> {
     this.#self ??= await this.#init()
     return this.#self !== null
@@ -79,7 +86,7 @@ class TransactionalProducer {
     return self
   }
 
-  /** Writes values, one batch; false: the transaction can only be given up. */
+  /** Writes `count` values in one batch. Returns false if the transaction must be abandoned. */
   async write(topic: string, partition: number, count: number, source: Source | null = null): Promise<boolean> {
     const { ground, oracle } = this.#all
     const who = this.#who()
@@ -98,7 +105,7 @@ class TransactionalProducer {
     return true
   }
 
-  /** Commits a position of a group as part of the transaction. */
+  /** Commits a group's offset as part of the transaction. */
   async take(consumer: Consumer, offset: number): Promise<boolean> {
     const who = this.#who()
     const { group } = consumer
@@ -137,7 +144,7 @@ class TransactionalProducer {
     return true
   }
 
-  /** Nobody hears of this producer any more; the next of its id comes instead. */
+  /** Abandons the transaction as if the producer had died. A new producer with the same id takes over. */
   giveUp(): false {
     this.#all.oracle.over(this.#transaction)
     this.#all.ground.count('transactions given up')
@@ -145,7 +152,7 @@ class TransactionalProducer {
     return false
   }
 
-  /** Asked for and not waited for: the producer dies with a request under way. */
+  /** Starts a write without waiting for it, so that the producer dies with a request in flight. */
   async dieWriting(topic: string, partition: number): Promise<void> {
     const writing = this.write(topic, partition, 1)
     await this.#all.ground.sleep(this.#prng.float() * 2)
@@ -153,7 +160,7 @@ class TransactionalProducer {
     await writing
   }
 
-  /** Aborts with a request under way, as clients do that let go of what they had sent, and comes anew. */
+  /** Aborts with a request in flight, as clients do that abandon what they have sent, and then reinitializes. */
   async abortWriting(topic: string, partition: number): Promise<void> {
     const writing = this.write(topic, partition, 1)
     await this.#all.ground.sleep(this.#prng.float() * 4)
@@ -174,7 +181,10 @@ class TransactionalProducer {
     return { transactionalId: this.#id, self: this.#self as Producer, version: this.#version }
   }
 
-  /** Tries until it is known what came of it, or for long enough. Late requests of the past come between. */
+  /**
+   * Retries a request until its outcome is known, up to `attemptsMax` times. Late requests of earlier transactions are
+   * sent in between.
+   */
   async #insist(what: string, request: Request): Promise<KafkaErrorName | 'no answer'> {
     const { ground } = this.#all
     let error: KafkaErrorName | 'no answer' = 'no answer'
@@ -188,7 +198,10 @@ class TransactionalProducer {
     return error
   }
 
-  /** With an epoch for each transaction nothing that comes late can do harm. */
+  /**
+   * Sometimes keeps a request to resend it late. Only with version 2, where an epoch for each transaction makes late
+   * requests harmless.
+   */
   #keepForLater(request: Request): void {
     if (this.#version === 2 && this.#prng.chance(0.2) && this.#late.length < 5) this.#late.push(request)
   }
@@ -201,7 +214,7 @@ class TransactionalProducer {
   }
 }
 
-/** Writes transactions to the first topic. */
+/** Writes transactions to the input topic. */
 async function transactionalProducer(all: TransactionWorkload, prng: Prng, id: string): Promise<void> {
   const producer = new TransactionalProducer(all, prng, id)
   const partition = () => prng.between(0, all.plan.partitions)
@@ -222,7 +235,10 @@ async function transactionalProducer(all: TransactionWorkload, prng: Prng, id: s
   }
 }
 
-/** Consumes a partition of the first topic; writes a record to the second for each, and where it goes on, in one transaction. */
+/**
+ * Consumes a partition of the input topic. Each transaction writes one output record for each input record, and commits
+ * the consumer's offset.
+ */
 async function transformingLoop(all: TransactionWorkload, prng: Prng, index: number): Promise<void> {
   const group = `loop-${index}`
   const partition = index % all.plan.partitions
@@ -230,7 +246,7 @@ async function transformingLoop(all: TransactionWorkload, prng: Prng, index: num
   const producer = new TransactionalProducer(all, prng, group)
   while (!all.ground.isStopping) {
     await all.ground.sleep(2 * all.plan.pauseMs * prng.float())
-    // First it makes sure that it is alone: whoever was there before may still commit.
+    // Fences the previous producer first, because that one may still commit.
     if (!(await producer.ready())) continue
     const commit = await transformSome(all, prng, producer, { group, partition, member: nobody })
     await commit?.()
@@ -238,8 +254,9 @@ async function transformingLoop(all: TransactionWorkload, prng: Prng, index: num
 }
 
 /**
- * The same by members of a group that come one after the other. None fences the one before, which may be about to commit: who comes has to
- * wait for what is staged, and who has gone cannot stage any more (KIP-447).
+ * Like `transformingLoop`, but run by successive members of a group. A member does not fence its predecessor, which may
+ * be about to commit. The new member must therefore wait for pending transactional offsets, and the old one must no
+ * longer be able to add any (KIP-447).
  */
 async function team(all: TransactionWorkload, prng: Prng, index: number): Promise<void> {
   const group = `team-${index}`
@@ -252,7 +269,7 @@ async function team(all: TransactionWorkload, prng: Prng, index: number): Promis
       await all.ground.sleep(2 * all.plan.pauseMs * prng.float())
       const commit = await transformSome(all, prng, producer, { group, partition, member })
       if (rounds > 1) await commit?.()
-      // The last one is still at it when the next has come.
+      // The last commit is delayed, so that it overlaps with the next member's start.
       else if (commit !== null) void all.during(() => later(all, prng.pick([1, 100, 400]) * prng.float(), commit))
     }
     await all.ground.sleep(2 * all.plan.pauseMs * prng.float())
@@ -264,14 +281,17 @@ async function later(all: TransactionWorkload, delayMs: number, commit: () => Pr
   await commit()
 }
 
-/** A new member, to whom all of the group's partitions go. Null: not now. */
+/** Joins as a new member that gets all of the group's partitions. Returns null if the join fails. */
 async function join(all: TransactionWorkload, prng: Prng, group: string): Promise<Member | null> {
   const answer = await all.ground.ask(`join of ${group}`, server => server.join(group, prng.pick([100, 3000])))
   all.ground.count(`team member: ${answer?.error ?? 'no answer'}`)
   return answer?.error === 'NONE' ? { memberId: answer.memberId, generation: answer.generation } : null
 }
 
-/** Returns what is left to do to end the transaction; null when it was given up, or there was nothing. */
+/**
+ * Transforms some records in a new transaction, and returns a function that ends it. Returns null if the transaction
+ * was abandoned or there was nothing to read.
+ */
 async function transformSome(
   all: TransactionWorkload,
   prng: Prng,
@@ -301,7 +321,7 @@ function identityOf({ producerId, producerEpoch }: Identified): Producer {
   return { producerId, producerEpoch }
 }
 
-/** Sends everybody in. */
+/** Starts all transactional clients. */
 export function startClients(all: TransactionWorkload, spawn: (client: (prng: Prng) => Promise<void>) => void): void {
   const { producers, loops, teams, readers } = all.plan
   for (let i = 0; i < producers; i++) {

@@ -1,23 +1,30 @@
 /**
- * What transactional clients stand on: time, and somebody who answers their requests, be it one node by its contracts (`sim/single/transactions.ts`) or a
- * cluster by Kafka's protocol (`sim/full/transactions.ts`).
+ * The environment of the transactional clients: a clock, and a server for their requests. The server is either one node
+ * called through its internal interfaces (`sim/single/transactions.ts`) or a cluster called through Kafka's protocol
+ * (`sim/full/transactions.ts`).
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Aborted, Producer } from './records.ts'
 
 export interface Ground {
-  /** Clients should come to rest. */
+  /** Whether the clients should stop. */
   readonly isStopping: boolean
   readonly nowMs: number
   readonly wallMs: number
   sleep(ms: number): Promise<void>
   count(what: string, by?: number): void
   broken(kind: string, text: string): void
-  /** Waits until there is somebody, and asks. Null: no answer came, and the request may have been carried out. */
+  /**
+   * Waits for a server and sends the request. Resolves to null if there was no response; the request may still have
+   * been executed.
+   */
   ask<T>(what: string, request: (server: Server) => Promise<T>): Promise<T | null>
 }
 
-/** Who asks: 2 are producers whose partitions come into a transaction by being written to, and whose transactions have an epoch each. */
+/**
+ * The producer that sends a request. With `version` 2, a write adds its partition to the transaction, and each
+ * transaction has its own epoch.
+ */
 export interface Who {
   readonly transactionalId: string
   readonly self: Producer
@@ -29,7 +36,7 @@ export interface Member {
   readonly generation: number
 }
 
-/** Who consumes which partition of the first topic. */
+/** A group member, and the partition of the input topic that it consumes. */
 export interface Consumer {
   readonly group: string
   readonly partition: number
@@ -42,17 +49,17 @@ export interface Identified extends Producer {
 
 export interface Server {
   init(transactionalId: string, timeoutMs: number): Promise<Identified>
-  /** The answer has the identity for the next transaction where that has its own. */
+  /** With version 2, the response has the producer id and epoch for the next transaction. */
   end(who: Who, isCommit: boolean): Promise<Identified>
   add(who: Who, topic: string, partition: number): Promise<KafkaErrorName>
   addOffsets(who: Who, group: string): Promise<KafkaErrorName>
   produce(who: Who, topic: string, partition: number, batch: Buffer): Promise<KafkaErrorName>
   stage(who: Who, consumer: Consumer, offset: number): Promise<KafkaErrorName>
-  /** A member to whom all partitions go. */
+  /** Joins the group as a member that gets all partitions. */
   join(group: string, sessionTimeoutMs: number): Promise<Member & { readonly error: KafkaErrorName }>
-  /** Where a group goes on, if no transaction may change that. */
+  /** Fetches a group's committed offset. Fails if a pending transaction may still change it. */
   position(group: string, partition: number): Promise<{ readonly error: KafkaErrorName; readonly offset: number }>
-  /** Of what is committed. */
+  /** Reads with `read_committed` isolation. */
   read(topic: string, partition: number, from: number, bytesMax: number): Promise<Fetched>
 }
 

@@ -1,9 +1,10 @@
 /**
- * What must hold of transactions, given what their producers asked and were told, and what readers of committed records saw. It knows
- * nothing of how a broker does it. Each anomaly has a planted history in `oracle.test.ts`.
+ * Checks transactions against the producers' requests and responses, and against what `read_committed` consumers saw.
+ * It knows no broker internals. `oracle.test.ts` has a history that triggers each anomaly.
  *
- * Every value is written once and names its writer. Of a transaction it is certain that it was aborted while nobody has asked to commit it,
- * and that it was committed when that was acknowledged; between the two anything may be true, but the same of all its parts.
+ * Every value is written once and identifies its writer. A transaction is certainly not committed until its producer
+ * requests the commit, and certainly committed once that is acknowledged. In between, either outcome is allowed, but it
+ * must be the same for all of the transaction's records.
  */
 import { invariant } from '../../base/invariant.ts'
 
@@ -27,7 +28,10 @@ export interface Placed {
   readonly value: string
 }
 
-/** What a record was made of: a program reads it as member of a group, and commits behind it in the same transaction. */
+/**
+ * The input record from which an output record was made. A group member reads it, and commits the following offset in
+ * the same transaction.
+ */
 export interface Source {
   readonly group: string
   readonly partition: string
@@ -43,7 +47,7 @@ interface Written {
 interface Transaction {
   readonly written: Map<string, Written>
   commit: 'not asked' | 'asked' | 'acknowledged'
-  /** Nobody will ask for its commit any more. */
+  /** Whether the producer will never request the commit. */
   isOver: boolean
 }
 
@@ -59,12 +63,12 @@ export class TransactionOracle {
     this.#report = report
   }
 
-  /** Returns the number by which it is spoken of. */
+  /** Starts a transaction and returns its number. */
   begins(): number {
     return this.#transactions.push({ written: new Map(), commit: 'not asked', isOver: false }) - 1
   }
 
-  /** From now on it may be there. */
+  /** Notes that a value is being sent, so that it may be in the log from now on. */
   writes(transaction: number, partition: string, value: string, source: Source | null = null): void {
     this.#of(transaction).written.set(value, { partition, source, isAcknowledged: false })
     this.#owners.set(value, transaction)
@@ -86,24 +90,27 @@ export class TransactionOracle {
     this.#of(transaction).commit = 'acknowledged'
   }
 
-  /** Its producer aborts it, or was replaced by another. */
+  /** Notes that the producer aborts the transaction, or was replaced by another producer. */
   over(transaction: number): void {
     this.#of(transaction).isOver = true
   }
 
-  /** What was told so far of last stable offsets: an answer to what is asked from now on must not say less. */
+  /**
+   * The highest last stable offset reported so far, by partition. Responses to later requests must not report a lower
+   * one.
+   */
   get told(): ReadonlyMap<string, number> {
     return new Map(this.#stable)
   }
 
-  /** Somebody was told how far committed records may be read; `told` is what was known when it was asked. */
+  /** Checks a last stable offset from a response. `told` is what was known when the request was sent. */
   stable(partition: string, offset: number, told: ReadonlyMap<string, number> = this.#stable): void {
     const before = told.get(partition) ?? 0
     if (offset < before) this.#report('last stable offset went back', `of ${partition}, from ${before} to ${offset}`)
     this.#stable.set(partition, Math.max(this.#stable.get(partition) ?? 0, offset))
   }
 
-  /** A reader of committed records was shown these. */
+  /** Checks records that a `read_committed` consumer received. */
   read(partition: string, found: readonly Placed[]): void {
     for (const { offset, value } of found) {
       const owner = this.#owners.get(value)
@@ -117,7 +124,7 @@ export class TransactionOracle {
     }
   }
 
-  /** All that a partition shows to readers of committed records, when no transaction is open any more. */
+  /** Takes a partition's complete `read_committed` contents, once no transaction is open. */
   readAll(partition: string, found: readonly Placed[], stable: number, end: number): void {
     this.read(partition, found)
     this.stable(partition, stable)
@@ -125,12 +132,12 @@ export class TransactionOracle {
     this.#read.set(partition, found)
   }
 
-  /** Where a group goes on, when no transaction is open any more. */
+  /** Takes a group's final committed offset, once no transaction is open. */
   goesOn(position: Source): void {
     this.#positions.push(position)
   }
 
-  /** Once every partition has been read and every group asked. */
+  /** Runs the final checks. Call it after all partitions were read and all groups' offsets fetched. */
   end(): void {
     const places = new Map<string, number>()
     for (const found of this.#read.values()) {
@@ -156,7 +163,10 @@ export class TransactionOracle {
     this.#report(isThere ? 'torn transaction' : 'lost write', what)
   }
 
-  /** Each record below the position has come to exactly one committed one, and none from there on to any. */
+  /**
+   * Checks exactly-once processing: each input record below the committed offset has exactly one committed output
+   * record, and later ones have none.
+   */
   #checkConsumed({ group, partition, offset: end }: Source, places: ReadonlyMap<string, number>): void {
     const made = new Map<number, string>()
     for (const { written } of this.#transactions) {

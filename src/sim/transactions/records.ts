@@ -1,4 +1,7 @@
-/** Batches of values as transactional clients make and read them. Reading has its own understanding of the format, as everywhere here. */
+/**
+ * Builds and reads the batches of the transactional clients. Like all of the simulator, it parses batches with its own
+ * code.
+ */
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { Placed } from './oracle.ts'
 
@@ -18,8 +21,8 @@ export interface Aborted {
 }
 
 /**
- * What a reader of committed records shows its program of an answer: not what lies between the first record of an aborted transaction and
- * its marker. `next` is where it goes on.
+ * Returns the records of a fetch response that a `read_committed` consumer passes to its application. It skips an
+ * aborted transaction's records, from the first one to the marker. `next` is the next offset to fetch.
  */
 export function committedValues(
   bytes: Buffer,

@@ -1,6 +1,6 @@
 /**
- * What transactional clients share: the plan, what must hold (`oracle.ts`), how to read what is committed, and the last look at everything.
- * Who asks for what when is in `clients.ts`.
+ * What the transactional clients share: the plan, the oracle (`oracle.ts`), `read_committed` reads, and the final
+ * verification. The clients themselves are in `clients.ts`.
  */
 import type { Prng } from '../../base/prng.ts'
 import type { Ground, Server } from './ground.ts'
@@ -8,20 +8,20 @@ import { type Placed, TransactionOracle } from './oracle.ts'
 import { committedValues } from './records.ts'
 
 export interface TransactionsPlan {
-  /** They write to the first topic. */
+  /** The number of producers, which write to the input topic. */
   readonly producers: number
-  /** Each consumes a partition of the first topic and writes to the second. */
+  /** The number of loops that each consume a partition of the input topic and write to the output topic. */
   readonly loops: number
-  /** Groups whose programs replace each other, each with an id of its own. */
+  /** The number of groups whose members replace each other, each with its own transactional id. */
   readonly teams: number
   readonly readers: number
   readonly partitions: number
   readonly transactionsMax: number
   readonly pauseMs: number
-  /** After so long an open transaction is aborted by its coordinator. */
+  /** The transaction timeout, after which the coordinator aborts an open transaction. */
   readonly timeoutMs: number
   readonly segmentBytes: number
-  /** Its topics are in the object store, too. */
+  /** Whether the topics use tiered storage. */
   readonly isTiered?: boolean
 }
 
@@ -29,7 +29,7 @@ export const inputTopic = 'incoming'
 export const outputTopic = 'outgoing'
 const emptyAnswersMax = 500
 
-/** What a reader of committed records was given. */
+/** The result of a `read_committed` read. */
 export interface Committed {
   readonly found: readonly Placed[]
   readonly next: number
@@ -42,9 +42,12 @@ export class TransactionWorkload {
   readonly ground: Ground
   readonly oracle: TransactionOracle
   readonly ids = new Set<string>()
-  /** The partition of the first topic that each group consumes. */
+  /** The partition of the input topic that each group consumes. */
   readonly groups = new Map<string, number>()
-  /** By transactional id: the last thing that was asked of it was the commit of this transaction, and it was acknowledged. */
+  /**
+   * By transactional id: its latest transaction, if the id's last request was that transaction's commit and was
+   * acknowledged.
+   */
   readonly lastCommitted = new Map<string, number>()
   transactionsLeft: number
   #busy = 0
@@ -56,7 +59,7 @@ export class TransactionWorkload {
     this.oracle = new TransactionOracle((kind, text) => ground.broken(kind, text))
   }
 
-  /** Whether a client is at work that the end of the story has to wait for. */
+  /** Whether a client is still running that the end of the scenario must wait for. */
   get isBusy(): boolean {
     return this.#busy > 0
   }
@@ -67,7 +70,7 @@ export class TransactionWorkload {
     this.#busy--
   }
 
-  /** Reads as a consumer does that wants what is committed. Null: nothing could be read now. */
+  /** Reads as a `read_committed` consumer does. Returns null if the read fails. */
   async read(topic: string, partition: number, from: number, bytesMax: number): Promise<Committed | null> {
     const key = `${topic}-${partition}`
     const { told } = this.oracle
@@ -92,7 +95,10 @@ export class TransactionWorkload {
     }
   }
 
-  /** Where a group goes on, once no transaction may change it; null where that is not to be had now. */
+  /**
+   * Fetches a group's committed offset, retrying while a transaction may still change it. Returns null if it is
+   * unavailable.
+   */
   async position(group: string, partition: number): Promise<number | null> {
     for (let attempt = 0; attempt < 200; attempt++) {
       const answer = await this.ground.ask(`offset of ${group}`, server => server.position(group, partition))
@@ -103,7 +109,10 @@ export class TransactionWorkload {
     return null
   }
 
-  /** When the clients are done: every transaction is ended, and then all holds as a whole. False: it could not be looked at. */
+  /**
+   * Runs after the clients have stopped: ends every open transaction, and then checks all guarantees. Returns false if
+   * the data could not be read in time.
+   */
   async verify(limitMs: number): Promise<boolean> {
     const { ground, plan } = this
     const untilMs = ground.nowMs + limitMs
@@ -138,8 +147,9 @@ export class TransactionWorkload {
   }
 
   /**
-   * After a restore that lacks the ends of logs: every transaction ends all the same, and nothing is shown that nobody asked to commit.
-   * `areKnown`: the coordinators' logs came back whole, and the last commits with them. False: it could not be looked at.
+   * Verifies a restore that lost the ends of logs. Every transaction must still end, and no record may be visible whose
+   * commit was never requested. `areKnown` means that the coordinators' logs were restored completely, including the
+   * last commits. Returns false if the data could not be read in time.
    */
   async verifyRest(server: Server, areKnown: boolean, limitMs: number): Promise<boolean> {
     const { ground, plan, oracle } = this
@@ -149,7 +159,8 @@ export class TransactionWorkload {
         const key = `${topic}-${partition}`
         for (let from = 0; ; ) {
           const answer = await server.read(topic, partition, from, 100_000)
-          // It was made after the newest copy of the metadata; or the store lacks what lies here, and the node says so.
+          // Either the topic was created after the newest metadata snapshot, or the store lacks these records and the
+          // node reports that.
           if (answer.error === 'UNKNOWN_TOPIC_OR_PARTITION' || answer.error === 'CORRUPT_MESSAGE') break
           if (answer.error === 'NONE') {
             const { found, next } = committedValues(answer.bytes, answer.aborted, from)
@@ -191,7 +202,7 @@ export class TransactionWorkload {
       const { next, lastStableOffset, highWatermark } = answer
       found.push(...answer.found)
       if (next === from && from < lastStableOffset) {
-        // The object store was slower than the fetch waits.
+        // The object store was slower than the fetch's wait time.
         if (--emptyLeft === 0) return null
         await this.ground.sleep(20)
       } else if (next === from) {

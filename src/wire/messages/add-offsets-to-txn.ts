@@ -1,8 +1,8 @@
 /**
- * AddOffsetsToTxn (25): a transaction is about to commit offsets of a group.
+ * AddOffsetsToTxn (25): announces that a transaction will commit offsets of a group.
  *
- * - 1: throttling begins after the response was sent. 2: PRODUCER_FENCED may be answered. 3: flexible.
- * - 4: TRANSACTION_ABORTABLE may be answered.
+ * - v1: throttling begins after the response is sent. v2: may return PRODUCER_FENCED. v3: flexible.
+ * - v4: may return TRANSACTION_ABORTABLE.
  */
 import { type Body, type Draft, int16, int32, int64, message, string, withDefault } from './schema.ts'
 

@@ -1,8 +1,8 @@
 /**
- * AddPartitionsToTxn (24): what a transaction is about to write to; or whether a partition belongs to it.
+ * AddPartitionsToTxn (24): adds partitions to a transaction, or verifies that they belong to it.
  *
- * - 1: throttling begins after the response was sent. 2: PRODUCER_FENCED may be answered. 3: flexible.
- * - 4: many transactions at once, each with the choice to ask only. 5: TRANSACTION_ABORTABLE may be answered.
+ * - v1: throttling begins after the response is sent. v2: may return PRODUCER_FENCED. v3: flexible.
+ * - v4: several transactions in one request, each with a `verifyOnly` flag. v5: may return TRANSACTION_ABORTABLE.
  */
 import {
   array,

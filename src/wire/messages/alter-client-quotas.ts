@@ -1,6 +1,4 @@
-/**
- * AlterClientQuotas (49): sets quotas of users, client ids and addresses, or removes them. 1: flexible.
- */
+/** AlterClientQuotas (49): sets or removes quotas of users, client ids and IP addresses. v1 is flexible. */
 import {
   array,
   type Body,

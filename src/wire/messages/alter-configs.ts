@@ -1,7 +1,7 @@
 /**
- * AlterConfigs (33): replaces all that is set for a resource; what is not named goes back to its default.
+ * AlterConfigs (33): replaces all configs of a resource. Configs that the request omits revert to their defaults.
  *
- * - 1: throttling begins after the response was sent. 2: flexible.
+ * - v1: throttling begins after the response is sent. v2: flexible.
  */
 import {
   array,

@@ -1,7 +1,7 @@
 /**
- * AlterPartitionReassignments (45): moves partitions to other nodes, or stops that. Flexible from the start.
+ * AlterPartitionReassignments (45): starts or cancels partition reassignments. All versions are flexible.
  *
- * - 1: whether the number of replicas may change with it.
+ * - v1: a flag for whether the replication factor may change.
  */
 import {
   array,

@@ -1,6 +1,4 @@
-/**
- * AlterUserScramCredentials (51): sets credentials for SCRAM, or removes them. Flexible from the start.
- */
+/** AlterUserScramCredentials (51): sets or removes SCRAM credentials. All versions are flexible. */
 import {
   array,
   type Body,

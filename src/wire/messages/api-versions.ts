@@ -1,10 +1,10 @@
 /**
- * ApiVersions (18): which requests in which versions the broker takes, and which features it has. A client's first question.
+ * ApiVersions (18): lists the APIs, versions and features that the broker supports. It is a client's first request.
  *
- * - 1: throttle time in the response. 2: throttling begins only after the response was sent.
- * - 3: flexible; the client says what software it is; features. The response header stays as in version 0, because a client
- *   must be able to read the answer before it knows what the broker can do.
- * - 4: a feature's lowest version may be 0.
+ * - v1: throttle time in the response. v2: throttling begins after the response is sent.
+ * - v3: flexible; the client's software name and version; features. The response header stays at version 0, because a
+ *   client must be able to read the response before it knows what the broker supports.
+ * - v4: a feature's lowest version may be 0.
  */
 import {
   array,

@@ -1,7 +1,7 @@
 /**
- * ConsumerGroupDescribe (69): the epochs and members of consumer groups (KIP-848).
+ * ConsumerGroupDescribe (69): returns the epochs and members of consumer groups (KIP-848).
  *
- * - 1: the protocol of each member (KIP-1099).
+ * - v1: the protocol of each member (KIP-1099).
  */
 import { operationsNotAsked } from './metadata.ts'
 import {

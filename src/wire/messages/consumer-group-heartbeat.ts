@@ -1,8 +1,8 @@
 /**
- * ConsumerGroupHeartbeat (68): a member of a consumer group joins, stays, confirms its assignment or leaves (KIP-848). Null and -1
- * mean "as before".
+ * ConsumerGroupHeartbeat (68): a member of a consumer group joins, keeps its session alive, confirms its assignment or
+ * leaves (KIP-848). In its optional fields, null and -1 mean "unchanged".
  *
- * - 1: subscriptions by pattern; the member chooses its own id (KIP-1082).
+ * - v1: regex subscriptions; the member generates its own id (KIP-1082).
  */
 import {
   array,

@@ -1,6 +1,4 @@
-/**
- * CreateAcls (30): adds rules to an authorizer. 1 is the lowest version; 2: flexible.
- */
+/** CreateAcls (30): creates ACLs. v1 is the lowest version, and v2 is flexible. */
 import {
   array,
   type Body,

@@ -1,7 +1,7 @@
 /**
- * CreateDelegationToken (38): a token that stands for its owner.
+ * CreateDelegationToken (38): creates a token that authenticates as its owner.
  *
- * - 1: the lowest version. 2: flexible. 3: the owner may be another than who asks.
+ * - v1: the lowest version. v2: flexible. v3: the owner may differ from the requester.
  */
 import {
   array,

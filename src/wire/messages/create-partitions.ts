@@ -1,7 +1,7 @@
 /**
- * CreatePartitions (37): more partitions for topics that exist.
+ * CreatePartitions (37): adds partitions to existing topics.
  *
- * - 1: throttling begins after the response was sent. 2: flexible. 3: THROTTLING_QUOTA_EXCEEDED may be answered.
+ * - v1: throttling begins after the response is sent. v2: flexible. v3: may return THROTTLING_QUOTA_EXCEEDED.
  */
 import {
   array,

@@ -1,9 +1,9 @@
 /**
  * CreateTopics (19).
  *
- * - 2: the lowest version. 3: throttling begins after the response was sent.
- * - 4: -1 partitions or replicas stand for the broker's defaults. 5: flexible; the response tells the topic's configs.
- * - 6: THROTTLING_QUOTA_EXCEEDED may be answered. 7: the response tells the topic's id.
+ * - v2: the lowest version. v3: throttling begins after the response is sent.
+ * - v4: -1 partitions or replicas means the broker's default. v5: flexible; the response has the topic's configs.
+ * - v6: may return THROTTLING_QUOTA_EXCEEDED. v7: the response has the topic's id.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {
@@ -58,7 +58,7 @@ export const createTopicsResponse = message({
         topicId: since(7, uuid, noTopicId),
         errorCode: int16,
         errorMessage: nullableString,
-        /** Why `configs` is null, where it is. */
+        /** The error code that explains why `configs` is null, if it is. */
         topicConfigErrorCode: tagged(0, 5, int16),
         numPartitions: since(5, int32, -1),
         replicationFactor: since(5, int16, -1),

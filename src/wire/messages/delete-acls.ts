@@ -1,6 +1,4 @@
-/**
- * DeleteAcls (31): removes the rules that match filters. 1 is the lowest version; 2: flexible.
- */
+/** DeleteAcls (31): deletes the ACLs that match filters. v1 is the lowest version, and v2 is flexible. */
 import {
   array,
   type Body,

@@ -1,7 +1,7 @@
 /**
- * DeleteGroups (42): groups without members, and their offsets.
+ * DeleteGroups (42): deletes empty groups and their offsets.
  *
- * - 1: throttling begins after the response was sent. 2: flexible.
+ * - v1: throttling begins after the response is sent. v2: flexible.
  */
 import { array, type Body, type Draft, int16, int32, message, string, struct, withDefault } from './schema.ts'
 

@@ -1,7 +1,7 @@
 /**
- * DeleteRecords (21): moves the start of partitions up to an offset; -1 stands for the high watermark.
+ * DeleteRecords (21): advances the log start offset of partitions. Offset -1 means the high watermark.
  *
- * - 1: throttling begins after the response was sent. 2: flexible.
+ * - v1: throttling begins after the response is sent. v2: flexible.
  */
 import {
   array,

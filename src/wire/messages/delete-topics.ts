@@ -1,8 +1,8 @@
 /**
  * DeleteTopics (20).
  *
- * - 1: the lowest version. 2: throttling begins after the response was sent. 3: TOPIC_DELETION_DISABLED may be answered.
- * - 4: flexible. 5: error messages. 6: topics by name or by id, in a list of its own; the response tells both.
+ * - v1: the lowest version. v2: throttling begins after the response is sent. v3: may return TOPIC_DELETION_DISABLED.
+ * - v4: flexible. v5: error messages. v6: topics by name or by id, in a new list; the response has both.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {

@@ -1,6 +1,4 @@
-/**
- * DescribeAcls (29): the rules of an authorizer that match a filter. 1 is the lowest version; 2: flexible.
- */
+/** DescribeAcls (29): returns the ACLs that match a filter. v1 is the lowest version, and v2 is flexible. */
 import {
   array,
   type Body,

@@ -1,6 +1,4 @@
-/**
- * DescribeClientQuotas (48): the quotas of users, client ids and addresses. 1: flexible.
- */
+/** DescribeClientQuotas (48): returns the quotas of users, client ids and IP addresses. v1 is flexible. */
 import {
   array,
   type Body,

@@ -1,8 +1,8 @@
 /**
- * DescribeCluster (60): brokers, controller and cluster id. Flexible from the start.
+ * DescribeCluster (60): returns the brokers, the controller and the cluster id. All versions are flexible.
  *
- * - 1: which kind of nodes is asked for (1 brokers, 2 controllers), and errors for the wrong kind.
- * - 2: fenced brokers may be asked for, and are marked.
+ * - v1: the endpoint type (1 for brokers, 2 for controllers), and errors for a wrong type.
+ * - v2: the client may request fenced brokers, which the response marks.
  */
 
 import { operationsNotAsked } from './metadata.ts'

@@ -1,8 +1,9 @@
 /**
- * DescribeConfigs (32): what is set for a topic, a broker or another resource, and where each value comes from.
+ * DescribeConfigs (32): returns the configs of a topic, broker or other resource, with the source of each value.
  *
- * - 1: the lowest version; sources instead of a flag, synonyms. 2: throttling begins after the response was sent.
- * - 3: types, and documentation on request. 4: flexible.
+ * - v1: the lowest version; config sources instead of a default flag, and synonyms. v2: throttling begins after the
+ *   response is sent.
+ * - v3: config types, and documentation on request. v4: flexible.
  */
 import {
   array,

@@ -1,7 +1,7 @@
 /**
- * DescribeDelegationToken (41): the tokens of some owners, or all.
+ * DescribeDelegationToken (41): returns the tokens of some owners, or all tokens.
  *
- * - 1: the lowest version. 2: flexible. 3: the response tells who asked for a token.
+ * - v1: the lowest version. v2: flexible. v3: the response has each token's requester.
  */
 import {
   array,

@@ -1,8 +1,8 @@
 /**
- * DescribeGroups (15): state and members of groups.
+ * DescribeGroups (15): returns the state and members of groups.
  *
- * - 1: throttle time. 2: throttling begins after the response was sent. 3: authorized operations on request.
- * - 4: static members. 5: flexible. 6: GROUP_ID_NOT_FOUND, and messages.
+ * - v1: throttle time. v2: throttling begins after the response is sent. v3: authorized operations on request.
+ * - v4: static members. v5: flexible. v6: GROUP_ID_NOT_FOUND, and error messages.
  */
 
 import { operationsNotAsked } from './metadata.ts'

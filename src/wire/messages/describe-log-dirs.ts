@@ -1,8 +1,9 @@
 /**
- * DescribeLogDirs (35): how much of which disk the partitions take.
+ * DescribeLogDirs (35): returns the size of each partition in each log directory.
  *
- * - 1: the lowest version; throttling begins after the response was sent. 2: flexible. 3: an error for the whole answer.
- * - 4: size of the disk and what is left of it. 5: whether the directory takes no new partitions (KIP-1066).
+ * - v1: the lowest version; throttling begins after the response is sent. v2: flexible. v3: a top-level error code.
+ * - v4: the disk's total and usable bytes. v5: whether the directory is cordoned and takes no new partitions
+ *   (KIP-1066).
  */
 import {
   array,

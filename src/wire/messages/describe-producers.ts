@@ -1,6 +1,4 @@
-/**
- * DescribeProducers (61): the producers that a partition remembers. Flexible from the start.
- */
+/** DescribeProducers (61): returns the active producers of partitions. All versions are flexible. */
 import {
   array,
   type Body,

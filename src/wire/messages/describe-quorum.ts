@@ -1,7 +1,7 @@
 /**
- * DescribeQuorum (55): who agrees on the metadata, and how far each is. Flexible from the start.
+ * DescribeQuorum (55): returns the members of the metadata quorum and their log end offsets. All versions are flexible.
  *
- * - 1: when each fetched last, and when it was up to date. 2: error messages, directory ids, the nodes' addresses.
+ * - v1: when each member last fetched and was last caught up. v2: error messages, directory ids, the nodes' addresses.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {

@@ -1,6 +1,6 @@
 /**
- * DescribeTopicPartitions (75): the partitions of topics, page by page: where the answer had no room for all, it says where to
- * go on. Flexible from the start.
+ * DescribeTopicPartitions (75): returns the partitions of topics in pages. An incomplete response has a cursor for the
+ * next page. All versions are flexible.
  */
 
 import { operationsNotAsked } from './metadata.ts'

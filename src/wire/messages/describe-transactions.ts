@@ -1,4 +1,4 @@
-/** DescribeTransactions (65): how transactions stand, by their ids. Flexible from the start. */
+/** DescribeTransactions (65): returns the state of transactions by transactional id. All versions are flexible. */
 import { array, type Body, type Draft, int16, int32, int64, message, string, struct, withDefault } from './schema.ts'
 
 export const describeTransactionsRequest = message({

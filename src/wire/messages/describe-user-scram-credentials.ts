@@ -1,6 +1,4 @@
-/**
- * DescribeUserScramCredentials (50): which users have credentials for SCRAM. Flexible from the start.
- */
+/** DescribeUserScramCredentials (50): lists the users that have SCRAM credentials. All versions are flexible. */
 import {
   array,
   type Body,

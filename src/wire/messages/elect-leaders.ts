@@ -1,7 +1,7 @@
 /**
- * ElectLeaders (43): makes the preferred replica, or any that is alive, the leader.
+ * ElectLeaders (43): makes the preferred replica, or any live replica, the leader.
  *
- * - 1: the kind of election, and an error for the whole answer. 2: flexible.
+ * - v1: the election type, and a top-level error code. v2: flexible.
  */
 import {
   array,

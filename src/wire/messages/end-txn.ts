@@ -1,8 +1,9 @@
 /**
- * EndTxn (26): commits a transaction, or aborts it.
+ * EndTxn (26): commits or aborts a transaction.
  *
- * - 1: throttling begins after the response was sent. 2: PRODUCER_FENCED may be answered. 3: flexible.
- * - 4: TRANSACTION_ABORTABLE may be answered. 5: each transaction has an epoch of its own; the answer has the next (KIP-890).
+ * - v1: throttling begins after the response is sent. v2: may return PRODUCER_FENCED. v3: flexible.
+ * - v4: may return TRANSACTION_ABORTABLE. v5: each transaction has its own epoch, and the response has the next one
+ *   (KIP-890).
  */
 import { type Body, bool, type Draft, int16, int32, int64, message, since, string, withDefault } from './schema.ts'
 

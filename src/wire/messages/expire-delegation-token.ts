@@ -1,6 +1,4 @@
-/**
- * ExpireDelegationToken (40). 1 is the lowest version; 2: flexible.
- */
+/** ExpireDelegationToken (40). v1 is the lowest version, and v2 is flexible. */
 import { type Body, bytes, type Draft, int16, int32, int64, message, withDefault } from './schema.ts'
 
 export const expireDelegationTokenRequest = message({

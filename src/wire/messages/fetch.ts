@@ -1,12 +1,14 @@
 /**
- * Fetch (1): record batches from partitions, in the order in which the request names them.
+ * Fetch (1): returns record batches from partitions, in the order in which the request lists them.
  *
- * - 4: the lowest version; isolation level, aborted transactions. 5: log start offset. 6: KAFKA_STORAGE_ERROR may be answered.
- * - 7: sessions: a request says only what changed, a response only what is new. 8: throttling begins after the response.
- * - 9: the client's leader epoch. 10: zstd may come back. 11: rack of the client, a better replica to read from.
- * - 12: flexible; last fetched epoch, diverging epoch, current leader, snapshot id (the last three are tagged).
- * - 13: topic ids instead of names. 14: OFFSET_MOVED_TO_TIERED_STORAGE may be answered.
- * - 15: the replica's id moved into a tagged field. 16: where the new leaders are. 17: directory id. 18: high watermark.
+ * - v4: the lowest version; isolation level, aborted transactions. v5: log start offset. v6: may return
+ *   KAFKA_STORAGE_ERROR.
+ * - v7: incremental fetch sessions. v8: throttling begins after the response is sent.
+ * - v9: the client's leader epoch. v10: may return zstd batches. v11: the client's rack, and a preferred read replica.
+ * - v12: flexible; last fetched epoch, diverging epoch, current leader, snapshot id (the last three are tagged).
+ * - v13: topic ids instead of names. v14: may return OFFSET_MOVED_TO_TIERED_STORAGE.
+ * - v15: the replica id moves into a tagged field. v16: endpoints of new leaders. v17: directory id. v18: high
+ *   watermark.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {
@@ -40,7 +42,7 @@ export const fetchRequest = message({
   flexibleSince: 12,
   body: {
     clusterId: tagged(0, 12, nullableString, null),
-    /** -1 for a consumer; nothing else is served on a client's connection. */
+    /** -1 for a consumer. Only consumer fetches are served on a client connection. */
     replicaId: essential(until(14, int32, -1)),
     replicaState: essential(
       tagged(1, 15, struct({ replicaId: withDefault(int32, -1), replicaEpoch: withDefault(int64, -1) })),

@@ -1,8 +1,9 @@
 /**
- * FindCoordinator (10): which node coordinates a group, a transaction or a share group.
+ * FindCoordinator (10): finds the node that coordinates a group, a transaction or a share group.
  *
- * - 1: the kind of key; throttle time, error message. 2: throttling begins after the response was sent. 3: flexible.
- * - 4: many keys at once. 5: TRANSACTION_ABORTABLE may be answered. 6: share groups, with `group:topicId:partition` as key.
+ * - v1: key type, throttle time, error message. v2: throttling begins after the response is sent. v3: flexible.
+ * - v4: several keys in one request. v5: may return TRANSACTION_ABORTABLE. v6: share groups, with
+ *   `group:topicId:partition` as key.
  */
 import {
   array,

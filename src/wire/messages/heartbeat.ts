@@ -1,7 +1,7 @@
 /**
- * Heartbeat (12): a member lives.
+ * Heartbeat (12): keeps a group member's session alive.
  *
- * - 1: throttle time. 2: throttling begins after the response was sent. 3: static members. 4: flexible.
+ * - v1: throttle time. v2: throttling begins after the response is sent. v3: static members. v4: flexible.
  */
 import { type Body, type Draft, essential, int16, int32, message, nullableString, since, string } from './schema.ts'
 

@@ -1,7 +1,7 @@
 /**
- * IncrementalAlterConfigs (44): changes single configs of a resource and leaves the others as they are.
+ * IncrementalAlterConfigs (44): changes individual configs of a resource and leaves the others unchanged.
  *
- * - 1: flexible.
+ * - v1: flexible.
  */
 import {
   array,

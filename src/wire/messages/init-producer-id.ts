@@ -1,9 +1,10 @@
 /**
- * InitProducerId (22): an id and an epoch for an idempotent or transactional producer.
+ * InitProducerId (22): assigns an id and an epoch to an idempotent or transactional producer.
  *
- * - 1: throttling begins after the response was sent. 2: flexible. 3: the producer's present id and epoch, to go on with.
- * - 4: PRODUCER_FENCED may be answered. 5: TRANSACTION_ABORTABLE may be answered.
- * - Version 6 (two-phase commit) is marked unstable by Kafka and not offered.
+ * - v1: throttling begins after the response is sent. v2: flexible. v3: the producer's current id and epoch, for an
+ *   epoch bump.
+ * - v4: may return PRODUCER_FENCED. v5: may return TRANSACTION_ABORTABLE.
+ * - v6 (two-phase commit) is marked unstable by Kafka and is not offered.
  */
 import {
   type Body,

@@ -1,10 +1,12 @@
 /**
- * JoinGroup (11): a member comes in, and is answered when all have: the leader with what every member can do.
+ * JoinGroup (11): a member joins a group. The coordinator responds once all members have joined, and gives the leader
+ * every member's metadata.
  *
- * - 1: a timeout for the rebalance apart from the session's. 2: throttle time. 3: throttling begins after the response was sent.
- * - 4: a first join is told the member's id and comes again with it (KIP-394). 5: static members. 6: flexible.
- * - 7: the answer says the kind of protocol, and may name none. 8: why the member joins.
- * - 9: a leader may be told to leave the assignment as it is (KIP-814).
+ * - v1: a rebalance timeout separate from the session timeout. v2: throttle time. v3: throttling begins after the
+ *   response is sent.
+ * - v4: a new member first receives its id, and then joins again with it (KIP-394). v5: static members. v6: flexible.
+ * - v7: the response has the protocol type, and its protocol name may be null. v8: the reason for joining.
+ * - v9: the leader may be told to skip the assignment (KIP-814).
  */
 import {
   array,

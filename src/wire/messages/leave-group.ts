@@ -1,8 +1,9 @@
 /**
- * LeaveGroup (13): members go at once, instead of being missed.
+ * LeaveGroup (13): members leave a group immediately, instead of waiting for their session timeout.
  *
- * - 1: throttle time. 2: throttling begins after the response was sent. 3: many members at once, static ones by instance id.
- * - 4: flexible. 5: why.
+ * - v1: throttle time. v2: throttling begins after the response is sent. v3: several members at once, static ones by
+ *   instance id.
+ * - v4: flexible. v5: the reason for leaving.
  */
 import {
   array,

@@ -1,7 +1,7 @@
 /**
- * ListConfigResources (74): which resources have configs of their own. Flexible from the start.
+ * ListConfigResources (74): lists the resources that have configs of their own. All versions are flexible.
  *
- * - 0: client metrics only. 1: by type of resource, and all types when none is named.
+ * - v0: client metrics only. v1: a filter by resource type; an empty filter means all types.
  */
 import {
   array,

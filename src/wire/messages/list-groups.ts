@@ -1,8 +1,9 @@
 /**
- * ListGroups (16): the groups that this node coordinates.
+ * ListGroups (16): lists the groups that this node coordinates.
  *
- * - 1: throttle time. 2: throttling begins after the response was sent. 3: flexible. 4: states, and only those asked for.
- * - 5: types, and only those asked for.
+ * - v1: throttle time. v2: throttling begins after the response is sent. v3: flexible. v4: group states, and a filter
+ *   by state.
+ * - v5: group types, and a filter by type.
  */
 import { array, type Body, type Draft, essential, int16, int32, message, since, string, struct } from './schema.ts'
 

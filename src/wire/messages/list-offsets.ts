@@ -1,10 +1,11 @@
 /**
- * ListOffsets (2): the offset of a time in a partition, or of one of the special times below.
+ * ListOffsets (2): returns a partition's offset for a timestamp, or for one of the special timestamps below.
  *
- * - 1: the lowest version; one offset per partition. 2: isolation level, throttle time. 3: throttling after the response.
- * - 4: leader epochs. 5: OFFSET_NOT_AVAILABLE may be answered. 6: flexible.
- * - 7: the record with the highest timestamp. 8: the earliest local offset. 9: the last tiered offset.
- * - 10: a timeout for answers out of the tier. 11: the earliest offset that waits for upload.
+ * - v1: the lowest version; one offset per partition. v2: isolation level, throttle time. v3: throttling begins after
+ *   the response is sent.
+ * - v4: leader epochs. v5: may return OFFSET_NOT_AVAILABLE. v6: flexible.
+ * - v7: the record with the highest timestamp. v8: the earliest local offset. v9: the last tiered offset.
+ * - v10: a timeout for lookups in tiered storage. v11: the earliest offset that is pending upload.
  */
 import {
   array,
@@ -23,7 +24,7 @@ import {
   withDefault,
 } from './schema.ts'
 
-/** The times with a meaning of their own. */
+/** The timestamps with a special meaning. */
 export const listOffsetsTimes = {
   latest: -1,
   earliest: -2,

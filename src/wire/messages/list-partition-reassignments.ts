@@ -1,6 +1,4 @@
-/**
- * ListPartitionReassignments (46): partitions that are moving to other nodes. Flexible from the start.
- */
+/** ListPartitionReassignments (46): lists the reassignments in progress. All versions are flexible. */
 import {
   array,
   type Body,

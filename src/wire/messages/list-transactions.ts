@@ -1,7 +1,7 @@
 /**
- * ListTransactions (66): the transactions that a coordinator knows. Flexible from the start.
+ * ListTransactions (66): lists the transactions that a coordinator knows. All versions are flexible.
  *
- * - 1: filtered by duration. 2: and by a pattern for the transactional id.
+ * - v1: a filter by duration. v2: a filter by a pattern for the transactional id.
  */
 import {
   array,

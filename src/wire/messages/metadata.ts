@@ -1,12 +1,13 @@
 /**
- * Metadata (3): brokers, topics, partitions and their leaders.
+ * Metadata (3): returns brokers, topics, partitions and their leaders.
  *
- * - 0: an empty list of topics asks for all. 1: null asks for all, an empty list for none; racks, controller, internal topics.
- * - 2: cluster id. 3: throttle time. 4: the client says whether topics may be created. 5: offline replicas.
- * - 6: throttling begins after the response was sent. 7: leader epochs. 8: authorized operations on request.
- * - 9: flexible. 10: topic ids in answers; requests have the field, but must not use it before version 12.
- * - 11: the cluster's authorized operations moved to DescribeCluster. 12: topics may be asked for by id.
- * - 13: an error code for the whole answer.
+ * - v0: an empty topic list requests all topics. v1: null requests all and an empty list none; racks, controller,
+ *   internal topics.
+ * - v2: cluster id. v3: throttle time. v4: the client says whether topics may be auto-created. v5: offline replicas.
+ * - v6: throttling begins after the response is sent. v7: leader epochs. v8: authorized operations on request.
+ * - v9: flexible. v10: topic ids in responses; requests have the field, but must not use it before v12.
+ * - v11: the cluster's authorized operations move to DescribeCluster. v12: topics may be requested by id.
+ * - v13: a top-level error code.
  */
 
 import { noTopicId } from '../../base/ids.ts'
@@ -28,7 +29,7 @@ import {
   uuid,
 } from './schema.ts'
 
-/** What the authorized operations of an answer are when nobody asked for them. */
+/** The value of a response's authorized operations if the client did not request them. */
 export const operationsNotAsked = -0x8000_0000
 
 export const metadataRequest = message({
@@ -57,7 +58,7 @@ export const metadataResponse = message({
     topics: array(
       struct({
         errorCode: int16,
-        /** Null only for a topic that was asked for by an id nobody has. */
+        /** Null only for a topic that was requested by an unknown id. */
         name: nullableSince(12, string),
         topicId: since(10, uuid, noTopicId),
         isInternal: since(1, bool, false),

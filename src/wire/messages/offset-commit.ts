@@ -1,9 +1,9 @@
 /**
- * OffsetCommit (8): the offsets from which a group goes on.
+ * OffsetCommit (8): commits the offsets from which a group resumes.
  *
- * - 2: the lowest version; how long to keep them. 3: throttle time. 4: throttling begins after the response was sent.
- * - 5: how long they are kept is the broker's matter. 6: leader epochs. 7: static members. 8: flexible.
- * - 9: the generation may be an epoch of KIP-848's protocol. 10: topic ids instead of names.
+ * - v2: the lowest version; retention time. v3: throttle time. v4: throttling begins after the response is sent.
+ * - v5: the broker decides the retention time. v6: leader epochs. v7: static members. v8: flexible.
+ * - v9: the generation may be a KIP-848 member epoch. v10: topic ids instead of names.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {

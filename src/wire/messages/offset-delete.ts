@@ -1,6 +1,4 @@
-/**
- * OffsetDelete (47): takes back committed offsets of topics to which the group is not subscribed.
- */
+/** OffsetDelete (47): deletes a group's committed offsets for topics to which it is not subscribed. */
 import { array, type Body, type Draft, int16, int32, message, string, struct, withDefault } from './schema.ts'
 
 export const offsetDeleteRequest = message({

@@ -1,10 +1,10 @@
 /**
- * OffsetFetch (9): the offsets that groups have committed.
+ * OffsetFetch (9): returns the offsets that groups have committed.
  *
- * - 1: the lowest version. 2: null asks for all topics; an error for the whole answer. 3: throttle time.
- * - 4: throttling begins after the response was sent. 5: leader epochs. 6: flexible.
- * - 7: whether to wait for open transactions. 8: many groups at once, each with an error of its own.
- * - 9: the asking member and its epoch (KIP-848). 10: topic ids instead of names.
+ * - v1: the lowest version. v2: null requests all topics; a top-level error code. v3: throttle time.
+ * - v4: throttling begins after the response is sent. v5: leader epochs. v6: flexible.
+ * - v7: whether to wait for open transactions. v8: several groups in one request, each with its own error code.
+ * - v9: the requesting member and its epoch (KIP-848). v10: topic ids instead of names.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {

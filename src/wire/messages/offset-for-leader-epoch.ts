@@ -1,7 +1,7 @@
 /**
- * OffsetForLeaderEpoch (23): where a leader epoch ended, by which a client notices that what it read is gone.
+ * OffsetForLeaderEpoch (23): returns the end offset of a leader epoch. Clients use it to detect log truncation.
  *
- * - 2: the lowest version; the epoch that the client takes for the current one. 3: the replica's id. 4: flexible.
+ * - v2: the lowest version; the client's current leader epoch. v3: the replica id. v4: flexible.
  */
 import {
   array,

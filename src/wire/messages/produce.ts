@@ -1,12 +1,13 @@
 /**
- * Produce (0): record batches for partitions. With acks=0 there is no response at all.
+ * Produce (0): appends record batches to partitions. With acks=0 there is no response.
  *
- * - 0-2: gone, but advertised, because librdkafka decides by them whether it may compress.
- * - 3: batches of magic 2, transactional ids. 4: KAFKA_STORAGE_ERROR may be answered. 5: log start offset in the response.
- * - 7: zstd is allowed. 8: errors per record, and an error message.
- * - 9: flexible. 10: on NOT_LEADER_OR_FOLLOWER the response says who leads, and where that node is.
- * - 11: TRANSACTION_ABORTABLE may be answered. 12: within a transaction, adds the partition to it.
- * - 13: topic ids instead of names.
+ * - v0-2: not served, but advertised, because librdkafka uses them to decide whether it may compress.
+ * - v3: batches of magic 2, transactional ids. v4: may return KAFKA_STORAGE_ERROR. v5: log start offset in the
+ *   response.
+ * - v7: zstd is allowed. v8: errors per record, and an error message.
+ * - v9: flexible. v10: with NOT_LEADER_OR_FOLLOWER, the response has the current leader and its endpoint.
+ * - v11: may return TRANSACTION_ABORTABLE. v12: within a transaction, adds the partition to it.
+ * - v13: topic ids instead of names.
  */
 import { noTopicId } from '../../base/ids.ts'
 import {

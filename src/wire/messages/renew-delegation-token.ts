@@ -1,6 +1,4 @@
-/**
- * RenewDelegationToken (39). 1 is the lowest version; 2: flexible.
- */
+/** RenewDelegationToken (39). v1 is the lowest version, and v2 is flexible. */
 import { type Body, bytes, type Draft, int16, int32, int64, message, withDefault } from './schema.ts'
 
 export const renewDelegationTokenRequest = message({

@@ -1,7 +1,7 @@
 /**
- * SaslAuthenticate (36): bytes of the mechanism, to and fro.
+ * SaslAuthenticate (36): carries the SASL mechanism's bytes in both directions.
  *
- * - 1: the response tells how long that holds. 2: flexible.
+ * - v1: the response has the session lifetime. v2: flexible.
  */
 import { type Body, bytes, type Draft, int16, int64, message, nullableString, since } from './schema.ts'
 

@@ -1,7 +1,7 @@
 /**
- * SaslHandshake (17): names the mechanism by which a client will authenticate. Never flexible.
+ * SaslHandshake (17): names the SASL mechanism with which a client will authenticate. No version is flexible.
  *
- * - 1: the bytes that follow are in SaslAuthenticate.
+ * - v1: the mechanism's bytes that follow are wrapped in SaslAuthenticate requests.
  */
 import { array, type Body, type Draft, int16, message, string } from './schema.ts'
 

@@ -1,18 +1,18 @@
 /**
- * Kafka's messages as data. A message is a table of fields with version ranges; the TypeScript type of its body follows from
- * the table, and so do the reader and the writer (`wire/compile.ts`). The tables (`messages/*.ts`) are the only place that knows
- * what is in which version.
+ * Defines Kafka's message schemas as data. A schema is a table of fields with version ranges. The TypeScript type of
+ * the message's body is derived from it, and so are the reader and the writer (`wire/compile.ts`). Only these tables
+ * (`messages/*.ts`) know which version has which field.
  *
  *     body: {
- *       throttleTimeMs: since(1, int32, 0),              // there from version 1 on; reads as 0 before
+ *       throttleTimeMs: since(1, int32, 0),              // present from version 1 on; reads as 0 before
  *       topics: nullableSince(1, array(struct({ … }))),  // null is allowed from version 1 on
- *       key: until(3, string),                           // there up to version 3
+ *       key: until(3, string),                           // present up to version 3
  *       clusterId: tagged(0, 12, nullableString, null),  // a tagged field with tag 0, from version 12 on
  *     }
  *
- * Field names are Kafka's own, so that its documentation is ours. Two types follow from a table: `Body` is what a reader
- * returns (every field is there, an absent one with its default), `Draft` is what a writer takes (a field that states its
- * default may be left out).
+ * Field names are Kafka's own, so that Kafka's documentation applies. Two types are derived from a table. `Body` is
+ * what a reader returns: it has every field, and absent ones have their default. `Draft` is what a writer takes: a
+ * field with an explicit default may be omitted.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { noTopicId } from '../../base/ids.ts'
@@ -23,7 +23,9 @@ declare const readAs: unique symbol
 declare const writtenAs: unique symbol
 declare const omissible: unique symbol
 
-/** Types that a table's node stands for; nothing of it exists at run time. */
+/**
+ * Phantom types: the TypeScript types that a schema node is read as and written from. They do not exist at run time.
+ */
 interface Carries<Read, Written> {
   readonly [readAs]?: Read
   readonly [writtenAs]?: Written
@@ -41,7 +43,7 @@ export type ScalarKind =
   | 'float64'
   | 'uuid'
 
-/** What the compiler sees of a type. `nullableSince` is Infinity where null is never allowed. */
+/** A type as the codec compiler sees it. `nullableSince` is Infinity if null is never allowed. */
 export type TypeNode =
   | { readonly kind: ScalarKind }
   | { readonly kind: 'string' | 'bytes' | 'records'; readonly nullableSince: number }
@@ -54,23 +56,23 @@ export interface StructNode {
   readonly nullableSince: number
 }
 
-/** One row of a table, as the compiler sees it. */
+/** One field of a schema, as the codec compiler sees it. */
 export interface Field {
   readonly name: string
   readonly type: TypeNode
   /** First and last version that has the field. */
   readonly from: number
   readonly to: number
-  /** What it reads as in a version without it, and what is written for a value that was left out. */
+  /** The value that is read in a version without the field, and written if a draft omits the field. */
   readonly default: unknown
-  /** Null for a field in its fixed place. */
+  /** The tag of a tagged field. Null for a regular field. */
   readonly tag: number | null
   readonly essential: boolean
 }
 
 export type Type<Read, Written = Read> = TypeNode & Carries<Read, Written>
 
-/** A type with a place in a version range. */
+/** A type together with its version range and default. */
 export interface FieldSpec<Read, Written, Omissible extends boolean> extends Carries<Read, Written> {
   readonly kind: 'field'
   readonly row: Omit<Field, 'name'>
@@ -115,11 +117,11 @@ export const int16: Type<number> = { kind: 'int16' }
 export const uint16: Type<number> = { kind: 'uint16' }
 export const int32: Type<number> = { kind: 'int32' }
 export const uint32: Type<number> = { kind: 'uint32' }
-/** A number; what no number holds exactly is a protocol error. */
+/** Read as a JavaScript number. A value outside the safe integer range is a protocol error. */
 export const int64: Type<number> = { kind: 'int64' }
 /**
- * A number; what no number holds exactly reads as the nearest that does. For fields where clients send the ends of the int64
- * range to say "none" or "everything". The two ends of the safe range are written as the ends of the int64 range.
+ * Read as a JavaScript number, clamped to the safe integer range. For fields in which clients send the limits of int64
+ * to mean "none" or "everything". The two limits of the safe range are written as the limits of int64.
  */
 export const int64Saturating: Type<number> = { kind: 'int64Saturating' }
 export const float64: Type<number> = { kind: 'float64' }
@@ -129,7 +131,7 @@ export const uuid: Type<TopicId> = { kind: 'uuid' }
 const never = Number.POSITIVE_INFINITY
 export const string: Type<string> = { kind: 'string', nullableSince: never }
 export const nullableString: Type<string | null> = { kind: 'string', nullableSince: 0 }
-/** A view of the frame where it lies in one chunk; copy what outlives the request. */
+/** Read as a view of the frame if the bytes are in one chunk. Copy them if they must outlive the request. */
 export const bytes: Type<Buffer> = { kind: 'bytes', nullableSince: never }
 export const nullableBytes: Type<Buffer | null> = { kind: 'bytes', nullableSince: 0 }
 /** Record batches: a view of the frame when read, appended by reference when written. */
@@ -150,7 +152,7 @@ export function struct<const T extends Table>(table: T): Type<TableRead<T>, Tabl
   return structNode(table)
 }
 
-/** Allows null from a version on; before, null is a protocol error. */
+/** Allows null from `version` on. In earlier versions, null is a protocol error. */
 export function nullableSince<Read, Written>(
   version: number,
   type: Type<Read, Written>,
@@ -159,21 +161,21 @@ export function nullableSince<Read, Written>(
   return { ...type, nullableSince: version }
 }
 
-/** The field is there from a version on. */
+/** A field that exists from version `from` on. */
 export function since<R, W>(from: number, type: Type<R, W>): FieldSpec<R, W, false>
 export function since<R, W>(from: number, type: Type<R, W>, fallback: NoInfer<R>): FieldSpec<R, W, true>
 export function since(from: number, type: TypeNode, fallback?: unknown): FieldSpec<unknown, unknown, boolean> {
   return spec(type, from, never, fallback)
 }
 
-/** The field is there up to and including a version. */
+/** A field that exists up to and including version `to`. */
 export function until<R, W>(to: number, type: Type<R, W>): FieldSpec<R, W, false>
 export function until<R, W>(to: number, type: Type<R, W>, fallback: NoInfer<R>): FieldSpec<R, W, true>
 export function until(to: number, type: TypeNode, fallback?: unknown): FieldSpec<unknown, unknown, boolean> {
   return spec(type, 0, to, fallback)
 }
 
-/** The field is there between two versions, both included. */
+/** A field that exists in versions `from` to `to`, inclusive. */
 export function between<R, W>(from: number, to: number, type: Type<R, W>): FieldSpec<R, W, false>
 export function between<R, W>(from: number, to: number, type: Type<R, W>, fallback: NoInfer<R>): FieldSpec<R, W, true>
 export function between(
@@ -185,7 +187,7 @@ export function between(
   return spec(type, from, to, fallback)
 }
 
-/** The field is always there, but may be left out when writing. */
+/** A field that exists in every version, and that a draft may omit. */
 export function withDefault<R, W>(type: Type<R, W>, fallback: NoInfer<R>): FieldSpec<R, W, true> {
   return spec(type, 0, never, fallback)
 }
@@ -201,8 +203,8 @@ export function tagged<R, W>(
 }
 
 /**
- * A field that must not be dropped in silence: to write anything but its default into a version without it is a fault of the
- * program. (Kafka's schemas say "ignorable: false".) Any other field is left out of versions that do not have it.
+ * Marks a field that must not be dropped silently ("ignorable: false" in Kafka's schemas). Writing a non-default value
+ * in a version without the field violates an invariant. Other fields are simply omitted from versions that lack them.
  */
 export function essential<R, W, O extends boolean>(field: FieldSpec<R, W, O>): FieldSpec<R, W, O> {
   return { kind: 'field', row: { ...field.row, essential: true } }
@@ -232,7 +234,7 @@ export function hasField(field: Field, version: number): boolean {
   return version >= field.from && version <= field.to
 }
 
-/** The default of a type whose field states none. Shared between messages, hence frozen. */
+/** The default value for a field that specifies none. It is shared between messages, and therefore frozen. */
 export function zeroOf(type: TypeNode): unknown {
   switch (type.kind) {
     case 'bool':

@@ -1,9 +1,9 @@
 /**
- * ShareFetch (78) locks records for a member of a share group, and ShareAcknowledge (79) settles them. ShareFetch carries
- * acknowledgements too.
+ * ShareFetch (78) acquires records for a member of a share group, and ShareAcknowledge (79) acknowledges them.
+ * ShareFetch can carry acknowledgements too.
  *
- * - 1: the lowest version (KIP-932).
- * - 2: renewal of locks (KIP-1222), and a strict limit on the number of records (KIP-1206).
+ * - v1: the lowest version (KIP-932).
+ * - v2: lock renewal (KIP-1222), and a strict limit on the number of records (KIP-1206).
  */
 import {
   array,
@@ -38,7 +38,7 @@ const isRenewAck = essential(since(2, bool, false))
 const acknowledgementBatch = struct({
   firstOffset: int64Saturating,
   lastOffset: int64Saturating,
-  /** One for the batch, or one for each offset: 0 gap, 1 accept, 2 release, 3 reject, 4 renew. */
+  /** One type for the whole batch, or one for each offset: 0 gap, 1 accept, 2 release, 3 reject, 4 renew. */
   acknowledgeTypes: array(int8),
 })
 
@@ -69,7 +69,7 @@ export const shareFetchRequest = message({
     maxBytes: withDefault(int32, 0x7fff_ffff),
     maxRecords: int32,
     batchSize: int32,
-    /** 0: whole batches. 1: no more than `maxRecords`. */
+    /** With 0, whole batches are acquired. With 1, no more than `maxRecords` records are. */
     shareAcquireMode: since(2, int8, 0),
     isRenewAck,
     topics,

@@ -1,7 +1,7 @@
 /**
- * ShareGroupDescribe (77): the state and the members of share groups (KIP-932).
+ * ShareGroupDescribe (77): returns the state and members of share groups (KIP-932).
  *
- * - 0 was a preview, which Kafka has removed.
+ * - v0 was a preview, which Kafka has removed.
  */
 import { operationsNotAsked } from './metadata.ts'
 import {

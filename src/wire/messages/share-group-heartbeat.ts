@@ -1,7 +1,7 @@
 /**
- * ShareGroupHeartbeat (76): a member joins a share group, stays in it or leaves, and learns its partitions (KIP-932).
+ * ShareGroupHeartbeat (76): a member joins a share group, stays in it or leaves, and receives its partitions (KIP-932).
  *
- * - 0 was a preview, which Kafka has removed.
+ * - v0 was a preview, which Kafka has removed.
  */
 import {
   array,

@@ -1,8 +1,8 @@
 /**
- * DescribeShareGroupOffsets (90), AlterShareGroupOffsets (91) and DeleteShareGroupOffsets (92): the start offsets of a share group's
- * partitions (KIP-932).
+ * DescribeShareGroupOffsets (90), AlterShareGroupOffsets (91) and DeleteShareGroupOffsets (92): manage the start
+ * offsets of a share group's partitions (KIP-932).
  *
- * - DescribeShareGroupOffsets 1: the lag (KIP-1226).
+ * - DescribeShareGroupOffsets v1 adds the lag (KIP-1226).
  */
 import {
   array,

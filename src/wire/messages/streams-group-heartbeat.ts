@@ -26,7 +26,10 @@ export const endpoint = struct({ host: string, port: uint16 })
 export const taskIds = struct({ subtopologyId: string, partitions: array(int32) })
 export const taskOffset = struct({ subtopologyId: string, partition: int32, offset: int64Saturating })
 
-/** An internal topic. 0 partitions: the coordinator derives the count. Replication factor 0: the broker's default. */
+/**
+ * An internal topic. With 0 partitions, the coordinator derives the count. Replication factor 0 means the broker's
+ * default.
+ */
 export const topicInfo = struct({
   name: string,
   partitions: int32,

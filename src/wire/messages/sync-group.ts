@@ -1,8 +1,8 @@
 /**
- * SyncGroup (14): the leader brings the assignment, every member takes its own.
+ * SyncGroup (14): the group leader sends the assignment, and every member receives its share.
  *
- * - 1: throttle time. 2: throttling begins after the response was sent. 3: static members. 4: flexible.
- * - 5: both sides say which protocol they mean.
+ * - v1: throttle time. v2: throttling begins after the response is sent. v3: static members. v4: flexible.
+ * - v5: the request and the response have the protocol type and name.
  */
 import {
   array,

@@ -1,8 +1,9 @@
 /**
- * TxnOffsetCommit (28): offsets of a group that count when the transaction is committed.
+ * TxnOffsetCommit (28): commits a group's offsets within a transaction. They take effect when the transaction commits.
  *
- * - 1: throttling begins after the response was sent. 2: leader epochs. 3: flexible; who the member is, so that members of the
- *   past are told. 4: TRANSACTION_ABORTABLE may be answered. 5: the group is added to the transaction, too.
+ * - v1: throttling begins after the response is sent. v2: leader epochs.
+ * - v3: flexible; the member's id and generation, so that zombie members are fenced.
+ * - v4: may return TRANSACTION_ABORTABLE. v5: also adds the group to the transaction.
  */
 import {
   array,

@@ -1,7 +1,7 @@
 /**
- * UpdateFeatures (57): sets the level of features of the cluster. Flexible from the start.
+ * UpdateFeatures (57): sets the cluster's feature levels. All versions are flexible.
  *
- * - 1: validates only, if asked. 2: the response has no results for single features.
+ * - v1: a `validateOnly` flag. v2: the response has no per-feature results.
  */
 import {
   array,

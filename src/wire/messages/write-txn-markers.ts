@@ -1,7 +1,8 @@
 /**
- * WriteTxnMarkers (27): a coordinator tells the leaders of partitions how transactions ended. Flexible from its lowest version on.
+ * WriteTxnMarkers (27): a transaction coordinator sends commit or abort markers to partition leaders. All supported
+ * versions are flexible.
  *
- * - 2: by which version of the transaction protocol the marker is judged (KIP-1228).
+ * - v2: the transaction version, which determines how the marker is validated (KIP-1228).
  */
 import {
   array,

@@ -1,4 +1,7 @@
-/** The dead jobs of a queue that its next retry would bring back: its letters from where the last retry ended, oldest first. */
+/**
+ * Lists the dead jobs that a queue's next retry would requeue: its records in the dead-letter topic from where the last
+ * retry ended, oldest first.
+ */
 import { isUtf8 } from 'node:buffer'
 import type { Offset } from '../../../base/ids.ts'
 import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
@@ -15,12 +18,12 @@ import type { DeadJob, DeadJobs, Excerpt } from './types.ts'
 
 export interface DeadPage {
   readonly limit: number
-  /** The first letter that the previous page did not look at. */
+  /** Position of the first dead letter that the previous page did not scan. */
   readonly resumeAt: DeadJob['letter'] | null
 }
 
 const excerptBytesMax = 512
-/** Of one page. Groups may share a dead-letter topic, so a page may find no job of its own. */
+/** Maximum number of reads per page. Groups can share a dead-letter topic, so a page may find no job of this group. */
 const readsMax = 16
 const recordsPerRead = 500
 
@@ -120,7 +123,7 @@ function excerptOf(whole: Buffer | null): Excerpt | null {
   if (whole === null) return null
   const encoding = isUtf8(whole) ? 'utf8' : 'hex'
   let end = Math.min(whole.length, excerptBytesMax)
-  // Not in the middle of a character.
+  // Do not cut in the middle of a UTF-8 character.
   while (encoding === 'utf8' && ((whole[end] ?? 0) & 0xc0) === 0x80) end--
   return { text: whole.toString(encoding, 0, end), encoding, bytes: whole.length, truncated: end < whole.length }
 }

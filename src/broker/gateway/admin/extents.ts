@@ -1,4 +1,7 @@
-/** How far partitions reach and how large topics are, as their leaders say. Without a leader's word, neither is known. */
+/**
+ * Offset ranges of partitions and sizes of topics, as reported by their leaders. Without a response from the leader,
+ * both are unknown.
+ */
 import { topicIdText } from '../../../base/ids.ts'
 import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
 import type { PartitionView } from '../leader-offsets.ts'
@@ -10,7 +13,7 @@ export interface ExtentParts {
   readonly node: Pick<Storage, 'nodeId' | 'isLeased'>
 }
 
-/** Lacks the partitions whose leader is missing or did not respond. */
+/** The leader's view of each partition. Omits partitions whose leader is missing or did not respond. */
 export type Extents = ReadonlyMap<PartitionStore, PartitionView>
 
 export async function extentsOf(
@@ -23,7 +26,8 @@ export async function extentsOf(
     const view = views[i] ?? partition
     // Without a lease, this node may have been replaced as the leader.
     const leads = partition.leader === node.nodeId && partition.isReady && (node.isLeased || partition.isIrreplaceable)
-    // The overview falls back on this node's own replica, which may be far behind or empty.
+    // Without a response from the leader, the overview returns this node's own replica, which may be far behind or
+    // empty. Use it only if this node leads.
     if (view !== partition || leads) extents.set(partition, view)
   }
   return extents
@@ -62,12 +66,15 @@ export function summaryOf(partition: PartitionStore, extents: Extents): Partitio
   }
 }
 
-/** Null if one of them is. */
+/** Returns the sum, or null if any figure is null. */
 export function sumOf(figures: readonly (number | null)[]): number | null {
   return figures.reduce<number | null>((sum, one) => (sum === null || one === null ? null : sum + one), 0)
 }
 
-/** By the chain, because the leader's disk may lack segments that other nodes or the object store have. */
+/**
+ * Sums the segment sizes in the chain, because the leader's disk may lack segments that are on other nodes or in the
+ * object store.
+ */
 function bytesOf(view: PartitionView): number {
   const retained = view.segments().filter(({ end }) => end === null || end > view.logStartOffset)
   return retained.reduce((sum, { bytes }) => sum + bytes, 0)

@@ -1,6 +1,7 @@
 /**
- * Resets and deletes groups of every kind through Kafka's handlers. A reset has two steps: the preview turns a target into offsets, and
- * the change stores exactly those, provided that the group is still where the preview found it.
+ * Resets and deletes groups of every type through the Kafka handlers. A reset has two steps. The preview resolves a
+ * target to offsets. The change then commits exactly those offsets, provided that the group's positions have not
+ * changed since the preview.
  */
 import { topicIdText } from '../../../base/ids.ts'
 import { apis } from '../../../wire/api-keys.ts'
@@ -16,14 +17,14 @@ import { locate, partitionsAt, type Wanted } from './targets.ts'
 import type { Move, ResetPreview } from './types.ts'
 
 export interface AskedReset extends Pick<Wanted, 'target' | 'indexes'> {
-  /** Every partition in which the group has a position, when left out. */
+  /** If omitted, the reset covers every partition in which the group has a position. */
   readonly topic?: string | undefined
 }
 
 interface Standing {
   readonly isQueue: boolean
   readonly members: number
-  /** By topic and partition. */
+  /** The group's positions, by topic and partition. */
   readonly positions: ReadonlyMap<string, ReadonlyMap<number, number>>
 }
 

@@ -1,6 +1,6 @@
 /**
- * Where groups of every kind stand in their topics, and how far they are behind. Only what the caller may describe is shown or
- * counted. A partition whose leader does not respond makes every sum that it belongs to unknown.
+ * Positions and lag of groups of every type. Only resources that the caller may describe are shown or counted. If a
+ * partition's leader does not respond, every sum that includes the partition is unknown.
  */
 import { sideBySide } from '../../../base/side-by-side.ts'
 import { consumerAssignment } from '../../../coordinator/groups/model/assignment.ts'
@@ -21,25 +21,28 @@ export interface LagParts extends ExtentParts {
   readonly clock: Clock
 }
 
-/** What the coordinator, and for a queue the leaders, said of a group. */
+/** A group's state as reported by its coordinator and, for a queue, by the partition leaders. */
 interface Reported {
   readonly view: GroupView
   readonly members: readonly Member[]
   readonly queues: readonly ShownQueue[]
-  /** Those that the group has a position in, or that a member is assigned. */
+  /** By topic, the partitions in which the group has a position or that are assigned to a member. */
   readonly partitions: ReadonlyMap<string, readonly PartitionStore[]>
 }
 
 export const positionsMax = 10_000
-/** Of one call, for all groups together. Each may read from the disk; the times are remembered. */
+/**
+ * Maximum number of record timestamp lookups per call, for all groups together. Each may read from disk; the results
+ * are cached.
+ */
 const lookUpsMax = 500
 const groupsAtOnce = 16
 const groupsPerPause = 50
-/** Groups that have not been reported by then are shown as unknown. */
+/** Time limit for collecting the reports. Groups that have not been reported by then are shown as unknown. */
 const listMsMax = 3_000
 const leaderWaitMs = 1_500
 
-/** In the order of `listed`. */
+/** Returns each group's lag, in the order of `listed`. */
 export async function groupLags(parts: LagParts, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
   const reports = new Map<string, Reported>()
   const lookUps = { left: lookUpsMax }
@@ -69,7 +72,7 @@ export async function groupLags(parts: LagParts, listed: readonly ListedGroup[])
   })
 }
 
-/** Null if there is no such group, or the caller may not describe it. */
+/** Returns a group's members and positions. Null if the group does not exist or the caller may not describe it. */
 export async function groupPositions(
   parts: LagParts,
   id: string,

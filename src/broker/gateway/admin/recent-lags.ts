@@ -1,13 +1,16 @@
 /**
- * Remembers what groups last reported to each caller, so that a page which polls does not ask hundreds of groups each time. A request
- * that does not accept recent figures asks all of them, and so renews the figures for the caller's later polls.
+ * Caches group lags per caller, so that a polling page does not query hundreds of groups each time. A request without
+ * `acceptsRecent` queries all groups, which also refreshes the cache for the caller's later polls.
  */
 import { NewestMap } from '../../../base/newest-map.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import type { GroupLag } from './types.ts'
 
 const callersMax = 16
-/** Figures last longer where they cost more. Up to 80 groups, a poll every five seconds gets new ones. */
+/**
+ * The cache's maximum age grows with the number of groups, because a refresh costs more. With up to 80 groups, a poll
+ * every five seconds always gets fresh figures.
+ */
 const ageMsPerGroup = 60
 const ageMsMax = 30_000
 
@@ -17,22 +20,22 @@ interface Report {
 }
 
 export interface LagQuestion {
-  /** Everything that ACLs tell callers apart by. */
+  /** Cache key: all attributes of the caller that ACLs can match. */
   readonly caller: string
   /** The groups that the caller may describe now. */
   readonly listed: readonly ListedGroup[]
   readonly maySee: (topic: string) => boolean
   readonly acceptsRecent: boolean
-  /** Monotonic. */
+  /** Monotonic time. */
   readonly nowMs: number
-  /** Resolves in the order of the groups. */
+  /** Fetches the lags of `groups`, in the same order. */
   readonly ask: (groups: readonly ListedGroup[]) => Promise<readonly GroupLag[]>
 }
 
 export class RecentLags {
   readonly #byCaller = new NewestMap<string, Map<string, Report>>(callersMax)
 
-  /** In the order of `listed`. */
+  /** Returns each group's cached or fresh lag, in the order of `listed`. */
   async of({ caller, listed, maySee, acceptsRecent, nowMs, ask }: LagQuestion): Promise<GroupLag[]> {
     const reports = this.#byCaller.get(caller) ?? new Map<string, Report>()
     this.#byCaller.set(caller, reports)
@@ -49,7 +52,7 @@ export class RecentLags {
     }
     for (const lag of await ask(listed.filter(({ groupId }) => !lags.has(groupId)))) {
       lags.set(lag.id, lag)
-      // A slow request from before a change must not replace what a later one has found.
+      // A slow, earlier request must not overwrite the result of a later one.
       if ((reports.get(lag.id)?.askedAtMs ?? -Infinity) <= nowMs) reports.set(lag.id, { lag, askedAtMs: nowMs })
     }
     return listed.map(({ groupId }) => lags.get(groupId) as GroupLag)

@@ -10,16 +10,16 @@ export interface Located {
   readonly partition: number
   readonly start: number
   readonly end: number
-  /** From `start` to `end`. */
+  /** The resolved offset, clamped to the range from `start` to `end`. */
   readonly offset: number
 }
 
 export interface Wanted {
   readonly topic: Topic
-  /** All when left out. */
+  /** The partitions to resolve; all if omitted. */
   readonly indexes?: readonly number[] | undefined
   readonly target: Target
-  /** What a shift starts from. A partition without a position is left out of a shift. */
+  /** The offsets that a shift is relative to, by partition. A shift skips partitions without a position. */
   readonly positions?: ReadonlyMap<number, number> | undefined
 }
 
@@ -63,7 +63,7 @@ export function partitionsAt(
 interface Known {
   readonly start: number
   readonly end: number
-  /** -1 if no record is that late. */
+  /** The first offset at or after the target time, or -1 if no record is that recent. */
   readonly timed: number | undefined
   readonly position: number | undefined
 }
@@ -83,7 +83,7 @@ function offsetOf(target: Target, { start, end, timed = -1, position }: Known): 
   }
 }
 
-/** Of the partitions whose leaders told them. */
+/** Runs ListOffsets and returns the offsets by partition. Omits partitions whose leader failed or did not respond. */
 async function knownOffsets(
   context: RequestContext,
   topic: Topic,

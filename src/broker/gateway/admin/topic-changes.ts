@@ -1,4 +1,7 @@
-/** Creates, grows, trims and deletes topics through Kafka's handlers. A change of a topic never reaches a later one of the same name. */
+/**
+ * Creates, grows, trims and deletes topics through the Kafka handlers. A change never affects a recreated topic with
+ * the same name.
+ */
 import { topicIdText } from '../../../base/ids.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { accessRules } from '../../access/api-permissions.ts'
@@ -54,7 +57,10 @@ export async function previewTrim(
   return { ...done, id: topicIdText(found.topic.id), partitions }
 }
 
-/** Every cut is checked before the first is made. Only a failing leader can leave the trim incomplete. */
+/**
+ * Deletes the records below each cut. All cuts are validated first, so only a leader failure can leave the trim
+ * incomplete.
+ */
 export async function trimTopic(context: RequestContext, seen: SeenTopic, cuts: readonly Cut[]): Promise<Done> {
   const find = () => trimmable(topicFor(context, accessRules.deleteRecords, seen))
   const found = (await refuseStale(context)) ?? find()
@@ -71,7 +77,8 @@ export async function trimTopic(context: RequestContext, seen: SeenTopic, cuts: 
     const message = `${topic.name}-${short.partition} ends at offset ${short.end}. Nothing was deleted.`
     return { error: 'OFFSET_OUT_OF_RANGE', message }
   }
-  // DeleteRecords names the topic, and time has passed.
+  // Check the topic id again: DeleteRecords addresses the topic by name, and it may have been recreated during the
+  // lookups above.
   const still = find()
   if (still.error !== 'NONE') return still
   const results = await askLeaders(

@@ -1,6 +1,7 @@
 /**
- * Shows and changes the configs of a topic. A change names the values that its author saw. They are compared inside the step that the
- * metadata commits for one version of the topic, so of two authors of one config the second is refused, whichever nodes they use.
+ * Describes and changes a topic's configs. A change includes the values that the caller last saw, and they are compared
+ * as part of the update that is conditional on the topic's version. So if two callers change the same config, the
+ * second is refused, whichever nodes they use.
  */
 import { topicIdText } from '../../../base/ids.ts'
 import { topicDefinition } from '../../../config/configs.ts'
@@ -22,7 +23,7 @@ const sources = { 1: 'topic', 2: 'node', 3: 'cluster', 4: 'broker', 5: 'default'
 
 export async function describeConfigs(context: RequestContext, name: string): Promise<Done<TopicConfigs>> {
   const { configs: broker, storage } = context.parts
-  // Without a majority, the response has what this node knows.
+  // If no majority is reachable, respond from this node's metadata, which may be stale.
   await storage.catchUp()
   const found = topicFor(context, accessRules.describeConfigs, { name })
   if (found.error !== 'NONE') return found
@@ -54,7 +55,7 @@ export async function changeConfigs(
 ): Promise<Done> {
   const stale = await refuseStale(context)
   if (stale !== null) return stale
-  // The comparison would tell a caller what the configs are; ALTER_CONFIGS includes DESCRIBE_CONFIGS.
+  // Authorize first, because the comparison of old values reveals the configs. ALTER_CONFIGS implies DESCRIBE_CONFIGS.
   const find = () => topicFor(context, accessRules.incrementalAlterConfigs, seen)
   const found = find()
   if (found.error !== 'NONE') return found

@@ -1,4 +1,6 @@
-/** What `/api/v1` says of topics, groups and queues, and the changes that it takes. Null always means that a figure is not known. */
+/**
+ * Request and response types of `/api/v1` for topics, groups and queues. A null figure always means that it is unknown.
+ */
 import {
   array,
   boolean,
@@ -68,7 +70,7 @@ export type TopicDetails = TypeOf<typeof topicDetails>
 export const topicDetails = object({
   ...topicFields,
   groupsComplete,
-  /** What the caller's ACLs allow. */
+  /** The operations that the caller's ACLs allow. */
   may: object({ produce: boolean(), addPartitions: boolean(), delete: boolean() }),
   /** False for a topic that is only compacted, and for internal ones. */
   trimmable: boolean(),
@@ -114,7 +116,10 @@ export const topicConfigs = object({
   ),
 })
 
-/** Both are the topic's own value, and null where it has none. The change is refused unless `from` is still true. */
+/**
+ * `from` and `to` are the topic's override, or null for no override. The change is refused unless the current override
+ * equals `from`.
+ */
 export type ConfigChange = TypeOf<typeof configChange>
 export const configChange = object({
   name: string(),
@@ -141,7 +146,10 @@ export const move = {
   topic: string(),
   topicId: string(),
   partition: integer(),
-  /** Null where the group has no position. The move is refused unless this is still true. */
+  /**
+   * The position at the time of the preview, or null if the group had none. The move is refused if the position has
+   * changed.
+   */
   from: count('Null where the group has no position.'),
   to: integer(),
 }
@@ -206,7 +214,7 @@ export const groupMembers = array(
     instanceId: nullable(string()),
     clientId: string(),
     clientHost: string(),
-    /** Null for a protocol other than that of consumers. */
+    /** Null if the group does not use the consumer protocol. */
     assignment: nullable(array(object({ topic: string(), partitions: array(integer()) }))),
   }),
 )
@@ -232,7 +240,7 @@ export const groupDetails = object({
   jobs,
   leftOut: integer('Positions after the first 10,000.'),
   deadLetterTopic: nullable(string()),
-  /** What the caller's ACLs allow. `read` is needed to reset the group, and to retry dead jobs. */
+  /** The operations that the caller's ACLs allow. `read` is needed to reset the group and to retry dead jobs. */
   may: object({ read: boolean(), delete: boolean() }),
   ...lag,
 })
@@ -253,7 +261,7 @@ export const deadJobs = object({
   deadLetterTopic: string(),
   jobs: array(
     object({
-      /** Where the job itself is. */
+      /** Topic of the original job. `partition` and `offset` also refer to the original. */
       topic: string(),
       partition: integer(),
       offset: integer(),
@@ -262,7 +270,7 @@ export const deadJobs = object({
       reason: string(),
       key: excerpt,
       value: excerpt,
-      /** Where its letter is in the dead-letter topic. */
+      /** Position of the job's record in the dead-letter topic. */
       letter: object({ partition: integer(), offset: integer() }),
     }),
   ),

@@ -1,9 +1,11 @@
 /**
- * One page of a topic's records, merged from its partitions by time. A page is a bounded piece of work: a search that finds nothing
- * returns an empty page whose cursor has advanced. The client shows progress by asking again, and cancels by not asking.
+ * Reads one page of a topic's records, merged from its partitions by time. The work per page is bounded: a search that
+ * finds nothing returns an empty page with an advanced cursor. The client requests the next page to continue, and
+ * cancels simply by stopping.
  *
- * The merge is lazy. Each partition stands at a time: that of its next selected record, or else as far as it was scanned. The partition
- * in front either gives its record or is scanned further, so one that has nothing for this page is read little or not at all.
+ * The merge is lazy. Each partition has a current time: the timestamp of its next selected record, or else the time up
+ * to which it was scanned. The partition that comes first by that time either supplies its record or is scanned
+ * further. A partition with nothing for this page is therefore read little or not at all.
  */
 import { sideBySide } from '../../../base/side-by-side.ts'
 import type { Clock } from '../../../io/clock.ts'
@@ -16,14 +18,19 @@ import { PartitionScan } from './partition-scan.ts'
 import { type Place, placesOf, readsAtOnce, type Selection } from './selection.ts'
 import type { PageGap, PageRecord, RecordsPage } from './types.ts'
 
-/** The cursor of so many fits a URL. */
+/** Maximum number of partitions per page, so that the cursor fits in a URL. */
 const pagePartitionsMax = 1_000
 
-/** After this time a page ends with what it has. */
+/** Time limit of a page. When it expires, the page has the records found so far. */
 const pageMs = 250
-/** The first step in each partition may take longer: without those, no record is known to be next. */
+/**
+ * Time limit for the partitions' first scan steps. It is longer, because the merge cannot know the next record before
+ * these steps.
+ */
 const firstStepsMsMax = 5_000
-/** Of all partitions together: what their first steps read, and what waits to be merged. */
+/**
+ * Byte budget of a page, shared by all partitions. It bounds their first reads and the records that wait to be merged.
+ */
 const pageBytes = 4 << 20
 const previewBytes = 1_024
 
@@ -38,12 +45,12 @@ export interface PageRequest {
 interface Lane {
   readonly place: Place
   readonly scan: PartitionScan
-  /** Selected and not yet on the page; the next is the last. */
+  /** Selected records that are not on the page yet, in reverse order: the next one is last. */
   waiting: (RecordPreview | UnreadableBatch)[]
-  /** No record that is still to be scanned comes before this time, in the order of the page. */
+  /** Time bound of the unscanned records: in the page's order, none of them comes before it. */
   boundMs: number
   hasStepped: boolean
-  /** Records that its steps have compared with the filter. */
+  /** Number of records that this partition's scan has compared with the filter. */
   count: number
 }
 
@@ -86,7 +93,7 @@ class Merge {
   readonly #request: PageRequest
   readonly #isBackward: boolean
   readonly #lanes: readonly Lane[]
-  /** Concerns the whole request, not one partition. */
+  /** An error that fails the whole request, not just one partition. */
   #refusal: Refused | null = null
   #hasAdvanced = false
 
@@ -109,7 +116,7 @@ class Merge {
     return this.#front() === null
   }
 
-  /** Without what was scanned beyond the end of the page, because the next page scans that again. */
+  /** Number of records scanned. Excludes those beyond the end of the page, because the next page scans them again. */
   get scanned(): number {
     const positions = this.positions()
     const passed = ({ place, count }: Lane, i: number) =>
@@ -117,7 +124,7 @@ class Merge {
     return this.#lanes.reduce((sum, lane, i) => sum + passed(lane, i), 0)
   }
 
-  /** Where the next page begins: before the first record that is not on this one. */
+  /** Returns where the next page begins in each partition: just before the first record that is not on this page. */
   positions(): number[] {
     return this.#lanes.map(({ waiting, scan }) => {
       const next = waiting.at(-1)
@@ -139,7 +146,7 @@ class Merge {
       else if (mustEnd(lane.hasStepped ? untilMs : beganMs + firstStepsMsMax)) break
       else if (lane.hasStepped) await this.#step(lane)
       else {
-        // Those that stand at the same time are all needed, so they are read side by side.
+        // Unread partitions with the same time bound are all needed, so they are read concurrently.
         const { boundMs } = lane
         const equals = this.#lanes.filter(other => isOpen(other) && !other.hasStepped && other.boundMs === boundMs)
         const some = Number.isFinite(boundMs) ? equals.slice(0, 1) : equals.slice(0, 8 * readsAtOnce)
@@ -154,7 +161,7 @@ class Merge {
     return this.#request.limit - this.records.length - this.unreadable.length
   }
 
-  /** Of equal times, a record that is at hand goes first. */
+  /** Returns the partition that is next in the merge. On equal times, a partition with a record ready wins. */
   #front(): Lane | null {
     let [front, best] = [null as Lane | null, Number.NEGATIVE_INFINITY]
     for (const lane of this.#lanes) {
@@ -199,7 +206,10 @@ class Merge {
 
 const isOpen = ({ place, scan, waiting }: Lane) => place.problem === null && (waiting.length > 0 || !scan.isDone)
 
-/** The metadata knows the newest time of each segment, which saves reading the partitions that have been silent. */
+/**
+ * Returns the maximum timestamp of the segment before `position`, from the metadata. This avoids reading partitions
+ * without recent records.
+ */
 function newestBefore({ view }: Place, position: number): number {
   const { maxTimestamp = -1 } = view.segments().findLast(({ base }) => base < position) ?? {}
   return maxTimestamp < 0 ? Number.POSITIVE_INFINITY : maxTimestamp

@@ -1,8 +1,9 @@
 /**
- * Scans one partition step by step, in either direction. Each step reads a bounded number of bytes, and a thread selects records from them.
+ * Scans one partition step by step, in either direction. Each step reads a bounded number of bytes, and a worker thread
+ * filters their records.
  *
- * A log can only be read forward. A step backward therefore guesses how many offsets fit its bytes, begins that far back, and corrects
- * the guess by what it finds.
+ * A log can only be read forward. A backward step therefore estimates how many offsets fit its byte budget, starts that
+ * far back, and corrects the estimate from the result.
  */
 import type { ScanJob, Scanned } from '../../../io/record-scan.ts'
 import type { Done, Refused } from '../outcomes.ts'
@@ -12,7 +13,7 @@ export interface OffsetRange {
   readonly start: number
   /** Exclusive. */
   readonly end: number
-  /** The size of the partition, from which that of a record is guessed. */
+  /** The partition's size, used to estimate the average record size. */
   readonly bytes: number
 }
 
@@ -27,7 +28,7 @@ export class PartitionScan {
   readonly #end: number
   #start: number
   #position: number
-  /** Grows while steps use all that they read. */
+  /** Bytes to read per step. It grows as long as steps consume everything they read. */
   #stepBytes: number
   #offsetsPerByte: number
 
@@ -66,7 +67,7 @@ export class PartitionScan {
     return { error: 'NONE', scanned }
   }
 
-  /** Here and below, `base` and `end` are the offsets to scan. */
+  /** In the result of this method and of `#readBackward`, `base` and `end` delimit the offsets to scan. */
   async #readForward(): Promise<Done<StoredBatches>> {
     const read = await readStored(this.#source, this.#position, this.#stepBytes)
     return read.error === 'NONE' ? { ...read, base: this.#position, end: Math.min(read.end, this.#end) } : read
@@ -79,24 +80,24 @@ export class PartitionScan {
     let from = backBy(stepBytes * this.#offsetsPerByte)
     let reads: StoredBatches[] = []
     let bytes = 0
-    // A read ends with its segment, so it may take several to reach `to`.
+    // A read stops at the end of a segment, so it may take several reads to reach `to`.
     for (let at = from; at < to; ) {
       const expectedBytes = Math.ceil(((to - at) / this.#offsetsPerByte) * 1.05) + stepBytesMin
       const read = await readStored(this.#source, at, Math.min(expectedBytes, bytesMax))
       if (read.error !== 'NONE') return read
-      // Compaction has replaced the batches between two reads, and these overlap.
+      // Compaction replaced the batches between two reads, so the reads overlap. Keep only the newer one.
       if (reads.length > 0 && read.base < at) [from, reads, bytes] = [at, [], 0]
       reads.push(read)
       bytes += read.bytes.length
       at = read.end
       if (at >= to || bytes < bytesMax) continue
-      // The records are larger than guessed: begin again, closer to `to`.
+      // The records are larger than estimated, so start again closer to `to`.
       from = Math.max(at, backBy((stepBytes * (at - from)) / bytes))
       ;[at, reads, bytes] = [from, [], 0]
     }
     const [first, last] = [reads[0] as StoredBatches, reads.at(-1) as StoredBatches]
     const base = Math.max(Math.min(first.base, from), this.#start)
-    // Where compaction has left nothing, the next step goes back much further.
+    // If compaction left no records in this range, make the next step go back much further.
     const isEmpty = first.base >= to
     this.#offsetsPerByte = isEmpty ? (8 * (to - base)) / stepBytes : (last.end - base) / bytes
     const transactions = new Map(reads.flatMap(read => [...read.transactions]))
@@ -104,7 +105,10 @@ export class PartitionScan {
     return { error: 'NONE', bytes: all, base, end: to, transactions }
   }
 
-  /** Retention or a trim has moved the start of the log meanwhile. */
+  /**
+   * Handles OFFSET_OUT_OF_RANGE: if retention or a trim has advanced the log start offset, the scan adopts the new
+   * start.
+   */
   async #followTrim(refused: Refused): Promise<Done<{ readonly scanned: null }>> {
     const { gateway, topic, partition } = this.#source
     const found = await gateway.offsetAt(topic, partition, 'earliest')

@@ -1,4 +1,4 @@
-/** Which records of a topic a client wants, and where that puts it in each partition. */
+/** A client's selection of records in a topic, and the start position that it gives in each partition. */
 import { sideBySide } from '../../../base/side-by-side.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { RecordFilter } from '../../../io/record-scan.ts'
@@ -11,10 +11,13 @@ import type { BatchSource } from './stored-batches.ts'
 
 export interface Selection {
   readonly topic: string
-  /** In rising order; null for all. */
+  /** Partition indexes in ascending order; null for all. */
   readonly partitions: readonly number[] | null
   readonly isNewestFirst: boolean
-  /** A record at that offset or time is included. Null: the end for newest first, else the start. */
+  /**
+   * Where to start; a record at that offset or time is included. Null starts at the end for newest first, and otherwise
+   * at the beginning.
+   */
   readonly from: { readonly cursor: string } | { readonly offset: number } | { readonly timeMs: number } | null
   readonly filter: RecordFilter
 }
@@ -24,13 +27,17 @@ export interface Place {
   readonly view: PartitionView
   range: OffsetRange
   position: number
-  /** Why the partition cannot be read now. Range and position are then the best that this node knows. */
+  /**
+   * Why the partition cannot be read now, or null. If set, `range` and `position` are only this node's best knowledge.
+   */
   problem: Refused | null
 }
 
-/** Reads of one request that are in flight together. */
+/** Maximum number of concurrent reads per request. */
 export const readsAtOnce = 4
-/** Lookups that read nothing, but wait for seconds if the leader is gone. */
+/**
+ * Maximum number of concurrent offset range lookups. They read no records, but wait for seconds if the leader is down.
+ */
 const lookUpsAtOnce = 1_000
 const seekStepsMax = 8
 
@@ -57,7 +64,8 @@ export async function placesOf(
   const { from, isNewestFirst } = selection
   const positions = from !== null && 'cursor' in from ? decodeCursor(topic, from.cursor) : null
   if (typeof positions === 'string') return invalid(positions)
-  // A topic only gains partitions, and a cursor from before lies at their start.
+  // A topic can only gain partitions. An older cursor is still valid, and starts at the beginning of the new
+  // partitions.
   const fits =
     selection.partitions === null ? (positions?.length ?? 0) <= count : positions?.length === partitions.length
   if (positions !== null && !fits) return invalid('The cursor is of other partitions.')
@@ -90,7 +98,8 @@ async function rangesOf(gateway: Door, topic: Topic, partitions: readonly Partit
   })
   await sideBySide(Math.min(lookUpsAtOnce, places.length), places.entries(), async ([i, place]) => {
     const partition = partitions[i] as PartitionStore
-    // A view that is the partition itself is what this node knows. Unless it leads, the leader did not respond.
+    // If the view is the local partition object, no other node supplied it. Unless this node is the leader, the leader
+    // did not respond.
     if (place.view !== partition || gateway.marksHere(topic, partition) !== null) return
     const marks = await gateway.marks(topic, partition)
     if (marks.error !== 'NONE') place.problem = marks
@@ -100,8 +109,9 @@ async function rangesOf(gateway: Door, topic: Topic, partitions: readonly Partit
 }
 
 /**
- * The first record of that time or later. The segment's index leads to within a batch or two of it. ListOffsets also allows for batch
- * headers that understate their times, and reads five seconds' worth of the log for that; so it is only the last resort.
+ * Returns the offset of the first record at or after `sinceMs`. The segment index gets within a batch or two of it, and
+ * a scan does the rest. ListOffsets is only the fallback: it allows for batch headers that understate their timestamps,
+ * and reads five seconds' worth of the log to do so.
  */
 async function seek({ source, range }: Place, sinceMs: number): Promise<Done<{ readonly offset: number | null }>> {
   const { gateway, topic, partition } = source

@@ -1,6 +1,7 @@
 /**
- * Reads a partition's batches through any node, with the state of each transaction. Below the last stable offset, a read of committed
- * records names the aborted transactions. Above it, only their markers tell, and these may be some way ahead.
+ * Reads a partition's batches through any node, with the state of each transaction. Below the last stable offset, a
+ * `read_committed` fetch lists the aborted transactions. Above it, only the transaction markers give the outcome, and
+ * they may be further ahead in the log.
  */
 import type { Offset } from '../../../base/ids.ts'
 import { ropeOf } from '../../../base/rope.ts'
@@ -20,9 +21,12 @@ export interface BatchSource {
 }
 
 export interface StoredBatches {
-  /** One batch at least, in memory of its own. */
+  /** At least one batch, in a buffer that shares no memory. */
   readonly bytes: Buffer
-  /** The first batch may begin before the offset that was asked for, or after it if compaction has removed records. */
+  /**
+   * Base offset of the first batch. It may be below the requested offset, or above it if compaction has removed
+   * records.
+   */
   readonly base: number
   readonly end: number
   readonly transactions: ReadonlyMap<number, TransactionState>
@@ -70,7 +74,8 @@ async function readOnce(
   const { records, release, aborted = [], highWatermark } = read.found
   const bytes = joined(records.chunks)
   release?.()
-  // A search reads far more than it returns, and the disk and the network between nodes feel all of it.
+  // Charge the quota for all bytes read: a search reads far more than it returns, and all of it loads the disk and the
+  // network between nodes.
   gateway.charge('consumer_byte_rate', bytes.length)
   let [base, end] = [from, from]
   for (const [header, at] of batchesIn(bytes)) {
@@ -80,10 +85,13 @@ async function readOnce(
   return { error: 'NONE', bytes, base, end, aborted, highWatermark }
 }
 
-/** `atEnd`: the state of a transaction that has no marker up to the end of the partition. */
+/**
+ * Finds the outcome of each transactional batch in `first` by reading ahead to the markers. `atEnd` is the state for a
+ * transaction without a marker up to the end of the partition.
+ */
 async function statesByMarkers(source: BatchSource, first: Read, atEnd: TransactionState) {
   const states = new Map<number, TransactionState>()
-  /** The batches of `first` whose marker has not come yet, by producer. */
+  /** Base offsets of the batches in `first` whose marker has not been seen yet, by producer id. */
   const waiting = new Map<number, number[]>()
   const settle = (producerId: number, state: TransactionState) => {
     for (const base of waiting.get(producerId) ?? []) states.set(base, state)
@@ -121,7 +129,7 @@ function* batchesIn(bytes: Buffer): Generator<readonly [BatchHeader, at: number]
   }
 }
 
-/** Never a part of Node's shared pool, because the memory is handed to another thread. */
+/** Concatenates the chunks outside Node's shared buffer pool, because the memory is transferred to another thread. */
 export function joined(chunks: readonly Buffer[]): Buffer {
   const all = Buffer.allocUnsafeSlow(chunks.reduce((sum, { length }) => sum + length, 0))
   let at = 0

@@ -1,4 +1,7 @@
-/** The responses of the routes that read records. Without imports of Node, because the console's screens use them too. */
+/**
+ * Response types of the routes that read records. This file imports nothing from Node, because the browser console uses
+ * it too.
+ */
 import {
   array,
   boolean,
@@ -63,10 +66,10 @@ const side = named(
 
 export type RecordsPage = TypeOf<typeof page>
 export const page = object({
-  /** In the order that was asked for. Within a partition that is the order of offsets; partitions are merged by time. */
+  /** In the requested direction. Within a partition the order is by offset; partitions are merged by time. */
   records: array(record),
   unreadable: array(object(unreadable), 'Batches that cannot be decoded; `end` is exclusive.'),
-  /** Partitions that could not be read. The cursors stay where they were in these. */
+  /** Partitions that could not be read. The cursors do not advance in them. */
   unavailable: array(object({ partition: integer(), message: string() }), 'Partitions that could not be read.'),
   older: side,
   newer: side,

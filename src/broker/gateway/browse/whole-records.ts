@@ -1,4 +1,7 @@
-/** Records with all their bytes: one record, or an export. An export goes partition by partition, so it holds one step at a time. */
+/**
+ * Reads complete, untruncated records: a single record, or an export. An export goes partition by partition, and holds
+ * only one scan step in memory at a time.
+ */
 import type { ExportFormat, RecordPreview, ScanOutput } from '../../../io/record-scan.ts'
 import type { Door } from '../gateway.ts'
 import type { Done } from '../outcomes.ts'
@@ -44,11 +47,14 @@ export async function readOne(
 }
 
 export interface ExportSteps {
-  /** The next lines, which may be none; null at the end. After a refusal the export is incomplete. */
+  /** Returns the next lines, which may be empty, or null at the end. After an error the export is incomplete. */
   next(): Promise<Done<{ readonly lines: Uint8Array | null }>>
 }
 
-/** All that paging from the selection's start would show, up to the ends of the partitions as they are now; always oldest first. */
+/**
+ * Starts an export of all records that paging from the selection's start would show, up to the partitions' current end
+ * offsets. The output is always oldest first.
+ */
 export async function beginExport(
   gateway: Door,
   selection: Selection,

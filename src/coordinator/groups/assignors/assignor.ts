@@ -1,19 +1,25 @@
-/** What all assignors share. An assignor is a pure function: its result does not depend on the order of members or topics. */
+/**
+ * Types and helpers that all assignors share. An assignor is a pure function, and its result does not depend on the
+ * order of members or topics.
+ */
 
 /** Partition numbers by topic. The caller chooses the key of a topic; normally it is the topic's id. */
 export type Assignment = ReadonlyMap<string, ReadonlySet<number>>
 
 export interface AssignorMember {
   readonly memberId: string
-  /** Of a static member. */
+  /** Set for a static member. */
   readonly instanceId?: string | null
   /** The keys of the subscribed topics. Those without a partition count are ignored. */
   readonly topics: ReadonlySet<string> | readonly string[]
-  /** The member's target from the previous run. It may name partitions that are gone or no longer subscribed. */
+  /**
+   * The member's target assignment from the previous run. It may include partitions that no longer exist or are no
+   * longer subscribed.
+   */
   readonly previous: Assignment
 }
 
-/** By member id. Every member has an entry, and no topic in it has an empty set. */
+/** The target assignments by member id. Every member has an entry, and no topic in an entry has an empty set. */
 export type Targets = Map<string, Map<string, Set<number>>>
 
 export type Assignor = (members: readonly AssignorMember[], partitionCounts: ReadonlyMap<string, number>) => Targets
@@ -29,7 +35,7 @@ export function assign(targets: Targets, { memberId }: AssignorMember, topic: st
   target.set(topic, (target.get(topic) ?? new Set<number>()).add(partition))
 }
 
-/** For each topic that has partitions, in order of key: the positions of its subscribers among the members, ascending. */
+/** For each topic that has partitions, sorted by key: the ascending indexes in `members` of its subscribers. */
 export function subscribersByTopic(
   members: readonly AssignorMember[],
   partitionCounts: ReadonlyMap<string, number>,

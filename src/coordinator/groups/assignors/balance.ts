@@ -10,30 +10,36 @@
 export const unplaced = -1
 
 export interface Pool {
-  /** At least one, each once. */
+  /** The bins that the pool may use: at least one, without duplicates. */
   readonly bins: readonly number[]
-  /** For each item, one of `bins` or `unplaced`. */
+  /** The current bin of each item: one of `bins`, or `unplaced`. */
   readonly items: readonly number[]
 }
 
 export interface Balanced {
   /** For each pool, the bin of each item. */
   readonly placements: readonly (readonly number[])[]
-  /** The work that the search took. */
+  /** The number of steps that the search took. */
   readonly steps: number
 }
 
-/** Bounds the search, per item and usable bin of a pool. Past it the placement is valid but less even, and the next run continues. */
+/**
+ * The limit on search steps for each item and each usable bin of a pool. If it is reached, the placement is valid but
+ * less even, and the next run improves it further.
+ */
 const stepsPerInputMax = 500
-/** A bin compares this many direct receivers and chooses the best. */
+/** A bin compares at most this many direct receivers before it chooses the best. */
 const receiversComparedMax = 8
 
 interface Bin {
   readonly index: number
   load: number
-  /** Only those with items. */
+  /** Only the shares that have items. */
   readonly shares: Set<Share>
-  /** No path from it leads to a lighter bin, and later searches, which start no heavier, need not enter it. */
+  /**
+   * No path from this bin leads to a lighter one. Later searches start from bins that are no heavier, so they can skip
+   * it.
+   */
   isSettled: boolean
 }
 
@@ -42,9 +48,9 @@ interface Share {
   readonly bin: Bin
   readonly pool: PoolState
   count: number
-  /** The items that were here before. */
+  /** The items that were in this bin before this run. */
   readonly previous: number[]
-  /** The key in the pool's heap: the bin's load when the heap last looked. */
+  /** The share's key in the pool's heap: the bin's load when the key was last refreshed. */
   knownLoad: number
 }
 
@@ -56,7 +62,10 @@ interface PoolState {
   isSettled: boolean
 }
 
-/** A share gives up an item. Unless its bin is the path's first, it gets another pool's item in exchange. */
+/**
+ * A chain of moves that ends with `giver` giving up an item. Unless its bin is the first of the path, that bin gets an
+ * item of another pool in exchange.
+ */
 interface Path {
   readonly giver: Share
   readonly before: { readonly taker: Share; readonly path: Path } | null
@@ -70,7 +79,7 @@ export function balance(binCount: number, pools: readonly Pool[]): Balanced {
   const states = pools.map(pool => stateOf(pool, bins))
   const inputSize = pools.reduce((sum, pool) => sum + pool.bins.length + pool.items.length, 0)
   const search = new Search(inputSize * stepsPerInputMax)
-  // Pools with few bins have the least choice.
+  // Fill the pools with the fewest bins first, because they have the least choice.
   for (const pool of states.toSorted((a, b) => a.shares.length - b.shares.length)) search.fill(pool)
   search.level(bins)
   return { placements: states.map((state, pool) => placementOf(state, pools[pool]!.items.length)), steps: search.steps }
@@ -132,7 +141,10 @@ class Search {
     }
   }
 
-  /** An item that moves anyway is passed on rather than one that could stay. */
+  /**
+   * Finds a move directly to a lighter bin. Prefers an item that is moving anyway to one that could stay in its
+   * previous bin.
+   */
   #directPath(from: Bin): Path | null {
     let best: { readonly giver: Share; readonly cost: number } | null = null
     let compared = 0
@@ -146,7 +158,7 @@ class Search {
     return best === null ? null : { giver: best.giver, before: null }
   }
 
-  /** Breadth first, over pools. If it finds no path, all that it reached is settled. */
+  /** Breadth-first search over pools. If it finds no path, all bins and pools that it reached are marked as settled. */
   #longerPath(from: Bin): Path | null {
     const paths = new Map([...from.shares].map((giver): [PoolState, Path] => [giver.pool, { giver, before: null }]))
     const reached = new Set([from])
@@ -168,7 +180,7 @@ class Search {
     return null
   }
 
-  /** Returns the bin that gains an item. */
+  /** Performs the moves of a path, and returns the bin that gains an item. */
   #shift(last: Path): Bin {
     const receiver = this.#lightest(last.giver.pool)
     add(receiver, 1)
@@ -180,8 +192,9 @@ class Search {
   }
 
   /**
-   * Keys are refreshed only at the top. That is enough: a key is too high only for a bin that has given up an item as the heaviest,
-   * and such a bin is never light enough to receive one.
+   * Returns the pool's share in the lightest bin. Heap keys are refreshed only at the top. That is enough: a key is too
+   * high only for a bin that gave up an item while it was the heaviest, and such a bin is never light enough to receive
+   * one.
    */
   #lightest({ heap }: PoolState): Share {
     for (;;) {
@@ -201,7 +214,10 @@ class Search {
   }
 }
 
-/** Neighboring items, which are the partitions of one topic, are spread over bins: both those that are given up and those that are dealt. */
+/**
+ * Turns the final counts into a bin for each item. Adjacent items are partitions of one topic, so they are spread over
+ * bins, both when choosing which items leave a bin and when dealing them out.
+ */
 function placementOf({ shares, unplacedItems }: PoolState, itemCount: number): number[] {
   const placement = new Array<number>(itemCount).fill(unplaced)
   const moving = [...unplacedItems]

@@ -1,7 +1,8 @@
 /**
- * The assignor of share groups, which Kafka calls `simple`. Every partition has a member, and every member has a partition if its topics
- * have any. Partitions are first divided as by `uniform`. Each member that is left without one then shares a partition, so that
- * partitions have as equal numbers of members as the subscriptions allow. Both steps are sticky.
+ * The assignor of share groups, which Kafka calls `simple`. Every partition gets a member, and every member gets a
+ * partition if its topics have any. Partitions are first divided as by `uniform`. Each member that is left without one
+ * then shares a partition, so that the partitions' member counts are as equal as the subscriptions allow. Both steps
+ * are sticky.
  */
 import { type Assignor, type AssignorMember, assign, compareText } from './assignor.ts'
 import { balance, unplaced } from './balance.ts'
@@ -16,7 +17,7 @@ export const shareAssignor: Assignor = (members, partitionCounts) => {
     .map(member => ({ member, topics: [...new Set(member.topics)].filter(topic => countOf(topic) > 0).sort() }))
     .filter(({ topics }) => topics.length > 0)
 
-  // Now the partitions are the bins, and the members are the items.
+  // In this second step the partitions are the bins, and the members are the items.
   const partitions: { readonly topic: string; readonly partition: number }[] = []
   const binsByTopic = new Map<string, number[]>()
   for (const topic of new Set(idle.flatMap(({ topics }) => topics))) {

@@ -8,10 +8,10 @@ export type TopicPattern =
 
 const cachedMax = 64
 
-/** The least recently used first. */
+/** An LRU cache, least recently used first. */
 const cache = new Map<string, TopicPattern>()
 
-/** Cached: call it whenever the pattern is needed, and do not keep the result. */
+/** Compiles a pattern, with caching. Call it whenever the pattern is needed, and do not keep the result. */
 export function topicPattern(source: string): TopicPattern {
   const pattern = cache.get(source) ?? compile(source)
   if (source.length > namePatternCharsMax) return pattern

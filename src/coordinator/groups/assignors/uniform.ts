@@ -1,6 +1,7 @@
 /**
- * The `uniform` assignor: each partition has one member, members have as equal numbers of partitions as their subscriptions allow, and
- * a partition moves only to improve that balance. With equal subscriptions, no balanced assignment moves fewer partitions.
+ * The `uniform` assignor. Each partition goes to one member, and the members' partition counts are as equal as their
+ * subscriptions allow. A partition moves only to improve that balance. With equal subscriptions, no balanced assignment
+ * moves fewer partitions.
  */
 import {
   type Assignor,
@@ -34,7 +35,10 @@ export const uniformAssignor: Assignor = (unsorted, partitionCounts) => {
   return targets
 }
 
-/** By topic and partition, the position of a subscriber that had it. Of several, as in share groups, the one that had fewest. */
+/**
+ * For each topic and partition, the index of the subscriber that previously had it. If several had it, as in share
+ * groups, the one that had the fewest partitions.
+ */
 function previousOwners(
   members: readonly AssignorMember[],
   subscribers: ReadonlyMap<string, readonly number[]>,

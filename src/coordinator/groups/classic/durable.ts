@@ -1,16 +1,20 @@
 /**
- * The part of a group that is in the log: its last stored generation and its offsets. Each record holds alone and the newest
- * of a key counts, so the log may be replayed from any point at which all live state was written anew.
+ * The durable part of a group: its last stored generation and its committed offsets. Each record is self-contained, and
+ * the newest record of a key wins. The log may therefore be replayed from any point at which all live state was
+ * rewritten.
  *
- * Offsets that a transaction commits are staged until its marker comes, and hold from there on: what was committed between, by
- * anybody, is older.
+ * Offsets that a transaction commits are staged until its marker arrives, and take effect at the marker. They override
+ * any offset that was committed between their write and the marker.
  */
 import { invariant, unreachable } from '../../../base/invariant.ts'
 import type { ProducerIdentity, Staged } from '../../state/state-log.ts'
 import type { CommittedOffset, GroupRecord } from '../model/group-record.ts'
 import type { Group, Offsets } from './state.ts'
 
-/** Takes over a record that is durable; in the order of the log. After the last one of the log comes the event `loaded`. */
+/**
+ * Applies a durable record to the group. Records must be applied in log order. During a load, the event `loaded`
+ * follows the last record.
+ */
 export function applyRecord(group: Group, record: GroupRecord, producer: ProducerIdentity | null = null): void {
   invariant(record.groupId === group.groupId, 'a record goes to its own group')
   if (producer !== null) {
@@ -19,10 +23,11 @@ export function applyRecord(group: Group, record: GroupRecord, producer: Produce
   }
   switch (record.of) {
     case 'group':
-      // With a membership, a generation is the late write of a classic group that has changed its kind since.
+      // If the group has a `membership`, a generation record is a late write from before the classic group changed its
+      // type, and is ignored.
       if (group.membership === null || record.value === null) group.stored = record.value
       return
-    // The membership that wrote it takes it over.
+    // The membership that wrote the record applies it.
     case 'kind':
       return
     case 'offset':
@@ -42,7 +47,7 @@ function stage(group: Group, record: GroupRecord, { producerId, producerEpoch }:
   putOffset(staged.offsets, record.topic, record.partition, record.value)
 }
 
-/** The marker of a transaction is durable; returns what is committed by it. */
+/** Applies a transaction's durable marker. Returns the offsets that it commits. */
 export function endTransaction(group: Group, producerId: number, isCommit: boolean): Offsets {
   const staged = group.staged.get(producerId)
   group.staged.delete(producerId)
@@ -52,7 +57,10 @@ export function endTransaction(group: Group, producerId: number, isCommit: boole
   return staged.offsets
 }
 
-/** Whether a transaction may still change what the group has committed of a partition: it is staged, or about to be. */
+/**
+ * Whether a transaction may still change the group's committed offset for a partition: an offset is staged, or its
+ * write is in flight.
+ */
 export function isUnstable(group: Group, topic: string, partition: number): boolean {
   for (const { offsets } of group.staged.values()) if (offsets.get(topic)?.has(partition)) return true
   for (const { producer, records } of group.writes.values()) {
@@ -63,7 +71,7 @@ export function isUnstable(group: Group, topic: string, partition: number): bool
   return false
 }
 
-/** All live state that is staged. */
+/** The records of all staged offsets, by producer. */
 export function stagedOf(group: Group): Staged<GroupRecord>[] {
   return Array.from(group.staged, ([producerId, { producerEpoch, offsets }]) => ({
     producer: { producerId, producerEpoch },
@@ -71,7 +79,9 @@ export function stagedOf(group: Group): Staged<GroupRecord>[] {
   }))
 }
 
-/** All live state: what the log has to hold, and all it has to hold, of this group. */
+/**
+ * The records of the group's live state, other than staged offsets. They are all that the log must keep for this group.
+ */
 export function recordsOf(group: Group): GroupRecord[] {
   const { groupId } = group
   const records: GroupRecord[] = [...(group.membership?.records() ?? [])]
@@ -89,7 +99,7 @@ export function* eachOffset(offsets: Offsets): Generator<{ topic: string; partit
     for (const [partition, value] of partitions) yield { topic, partition, value }
 }
 
-/** Takes out those that are meant, and returns them. */
+/** Removes the offsets that match `isMeant`, and returns them. */
 export function takeOffsets(offsets: Offsets, isMeant: (topic: string, value: CommittedOffset) => boolean) {
   const taken = Array.from(eachOffset(offsets)).filter(({ topic, value }) => isMeant(topic, value))
   for (const { topic, partition } of taken) removeOffset(offsets, topic, partition)

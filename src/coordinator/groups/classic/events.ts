@@ -1,17 +1,19 @@
 /**
- * The door of a group's core: what may happen to it (`GroupEvent`) and what it wants done (`GroupEffect`). `stepGroup`
- * turns one into the others; nothing else goes in or out.
+ * The interface of a group's core: its inputs (`GroupEvent`) and its outputs (`GroupEffect`). `stepGroup` turns an
+ * event into effects, and nothing else goes in or out.
  *
- * The driver's part of the contract:
+ * The contract with the driver:
  *
- * - Every request gets exactly one answer, in the step it came in or in a later one. Numbers of requests are the driver's,
- *   unique among those that wait.
- * - `write` is numbered 1, 2, 3 … per group and appended to the log in that order, each whole or not at all. Each is told of
- *   once by `written`: NONE when it is durable. What a write changes of offsets and what it promises to clients happens
- *   then; results that overtake an earlier write's are kept until that one is there.
- * - `time` comes when `nextDeadlineMs` is reached (sooner and later is fine); `expire` now and then, as `nextExpiryMs` says or
- *   by the broker's own interval.
- * - After every step: a group that does not `exist` any more is forgotten; its next request meets a new one.
+ * - Every request gets exactly one response, in the same step or in a later one. The driver chooses request numbers,
+ *   which must be unique among pending requests.
+ * - `write` effects are numbered 1, 2, 3 … per group. The driver appends them to the log in that order, each
+ *   atomically. It reports each result once with `written`, where NONE means durable. Only then does the write change
+ *   offsets and trigger its responses. A result that overtakes an earlier write's result is held until that one
+ *   arrives.
+ * - The driver sends `time` when `nextDeadlineMs` is reached; earlier or later is harmless. It sends `expire` from time
+ *   to time, at `nextExpiryMs` or at the broker's own interval.
+ * - After every step, the driver forgets a group for which `exists` is false. The next request then creates a new
+ *   group.
  */
 import type { TopicId } from '../../../base/ids.ts'
 import type { Moment } from '../../../engine/api/deadline.ts'
@@ -37,7 +39,7 @@ import type {
 
 export type { Moment }
 
-/** Names a request of the driver's; the core only hands it back. */
+/** The driver's id for a request. The core only returns it with the response. */
 export type RequestNumber = number
 
 export type GroupEvent = { readonly at: Moment } & (
@@ -45,7 +47,7 @@ export type GroupEvent = { readonly at: Moment } & (
       readonly do: 'join'
       readonly request: RequestNumber
       readonly join: JoinRequest
-      /** Drawn outside, used when the member needs an id: `<client id or instance id>-<uuid>`. */
+      /** A random UUID from the driver, used if the member needs an id: `<client id or instance id>-<uuid>`. */
       readonly uuid: string
     }
   | { readonly do: 'sync'; readonly request: RequestNumber; readonly sync: SyncRequest }
@@ -55,7 +57,9 @@ export type GroupEvent = { readonly at: Moment } & (
       readonly heartbeat: HeartbeatRequest
     }
   | { readonly do: 'leave'; readonly request: RequestNumber; readonly leave: LeaveRequest }
-  /** A request to a membership of another kind; `create` is null unless it may begin one. */
+  /**
+   * A request for a non-classic group type. `create` is null unless the request may create a membership of that type.
+   */
   | {
       readonly do: 'ask'
       readonly request: RequestNumber
@@ -70,28 +74,31 @@ export type GroupEvent = { readonly at: Moment } & (
       readonly request: RequestNumber
       readonly partitions: readonly TopicPartition[]
     }
-  /** What is of this topic goes; what is of another one that has the name now stays. */
+  /** Deletes the offsets of this topic id. Offsets of a recreated topic with the same name stay. */
   | { readonly do: 'topicDeleted'; readonly topic: string; readonly topicId: TopicId }
-  /** All of the log has been applied (`applyRecord`): members get their session anew. */
+  /** The whole log has been applied (`applyRecord`). The members' sessions restart. */
   | { readonly do: 'loaded' }
-  /** A transaction's marker is durable: told when all writes before it in the log were told of, and none behind it. */
+  /**
+   * A transaction's marker is durable. The driver sends this after the results of all earlier writes in the log, and
+   * before those of any later one.
+   */
   | { readonly do: 'transactionEnded'; readonly producerId: number; readonly isCommit: boolean }
   | { readonly do: 'written'; readonly write: number; readonly error: KafkaErrorName }
-  /** Sessions and rebalances: whatever is due. */
+  /** Handles the session and rebalance timeouts that are due. */
   | { readonly do: 'time' }
-  /** Offsets that were kept long enough go, and with the last of them an empty group (KIP-211). */
+  /** Deletes offsets that are past their retention, and an empty group with its last offset (KIP-211). */
   | { readonly do: 'expire' }
-  /** The node stops, or somebody else has the group now: all that waits is answered with `error`; so is what still comes. */
+  /** The node is stopping, or another node has become the coordinator. All pending and future requests get `error`. */
   | { readonly do: 'close'; readonly error: KafkaErrorName }
 )
 
 export interface DeleteAnswer {
   readonly error: KafkaErrorName
-  /** How many offsets went with the group. */
+  /** How many offsets were deleted with the group. */
   readonly offsets?: number
 }
 
-/** By the kind of the request: join → JoinAnswer, and so on; `delete` → DeleteAnswer. */
+/** The response type depends on the request: `join` gets a `JoinAnswer`, `delete` a `DeleteAnswer`, and so on. */
 export type GroupAnswer =
   | JoinAnswer
   | SyncAnswer
@@ -108,7 +115,7 @@ export type GroupEffect =
       readonly do: 'write'
       readonly write: number
       readonly records: readonly GroupRecord[]
-      /** In whose transaction they are staged. */
+      /** The producer in whose transaction the records are staged. Null outside a transaction. */
       readonly producer: ProducerIdentity | null
     }
   | { readonly do: 'tell'; readonly news: GroupNews }

@@ -1,6 +1,7 @@
 /**
- * How long offsets are kept (KIP-211). While a group has members, what they subscribe to stays, however old. When the last one
- * goes the time begins for all; where there are no members, with each commit. Once nothing is left, neither is the group.
+ * Offset retention (KIP-211). While a group has members, the offsets of subscribed topics never expire. When the last
+ * member leaves, the retention period starts for all offsets. In a group without members it restarts with each commit.
+ * A group is deleted with its last offset.
  */
 
 import type { CommittedOffset } from '../model/group-record.ts'
@@ -8,7 +9,7 @@ import { isInternalGroup } from '../model/internal-groups.ts'
 import { eachOffset } from './durable.ts'
 import type { Group } from './state.ts'
 
-/** When `expire` has something to do next, by the wall clock; null: never, as things are. */
+/** The wall-clock time at which `expire` next has work to do. Null if it has none in the group's current state. */
 export function nextExpiryMs(group: Group): number | null {
   let next = Number.POSITIVE_INFINITY
   if (mayEnd(group) && group.offsets.size === 0) next = group.stateSinceMs
@@ -16,14 +17,14 @@ export function nextExpiryMs(group: Group): number | null {
   return next === Number.POSITIVE_INFINITY ? null : next
 }
 
-/** Infinity: not as long as the group is as it is. */
+/** When an offset expires. Infinity if it does not expire in the group's current state. */
 export function expiryMs(group: Group, topic: string, value: CommittedOffset): number {
   const sinceMs = keptSinceMs(group, value)
   if (sinceMs === null || isSubscribed(group, topic)) return Number.POSITIVE_INFINITY
   return value.expireMs >= 0 ? value.expireMs : sinceMs + group.settings.offsetsRetentionMs
 }
 
-/** From when on the retention counts; null: it does not. */
+/** The time from which the offset's retention counts, or null if it is not counting. */
 function keptSinceMs(group: Group, value: CommittedOffset): number | null {
   if (isInternalGroup(group.groupId)) return null
   if (group.membership !== null) return group.membership.retainedSinceMs(value.commitMs)
@@ -36,13 +37,19 @@ function keptSinceMs(group: Group, value: CommittedOffset): number | null {
 /** The protocol type whose subscriptions the broker reads. */
 export const consumerProtocol = 'consumer'
 
-/** Where consumers' topics are not known (yet), it could be any. */
+/**
+ * Whether the group subscribes to the topic. True for any topic if the group has consumers whose subscriptions are not
+ * known.
+ */
 export function isSubscribed(group: Group, topic: string): boolean {
   if (group.membership !== null) return group.membership.isSubscribed(topic)
   return group.subscribed?.has(topic) ?? group.protocolType === consumerProtocol
 }
 
-/** Nobody is a member or about to become one, and nothing is under way or staged. */
+/**
+ * Whether the group may be deleted by expiry: it has no members or pending members, no writes in flight and no staged
+ * offsets.
+ */
 export function mayEnd(group: Group): boolean {
   const isIdle = group.pending.size === 0 && group.writes.size === 0 && group.staged.size === 0
   return group.state === 'Empty' && isIdle && (group.membership?.mayExpire ?? group.stored !== null)

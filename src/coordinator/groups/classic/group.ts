@@ -1,6 +1,6 @@
 /**
- * The step of a group: an event in, effects out (`events.ts`), the state (`state.ts`) changed in place. Here it is
- * told what kind of thing happened; the files named after their nouns decide the rest.
+ * The step function of a group: it takes an event, returns effects (`events.ts`) and changes the state (`state.ts`) in
+ * place. This file only dispatches by the kind of event. The other files in this folder handle each kind.
  */
 import { invariant, unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -30,7 +30,7 @@ export function stepGroup(group: Group, event: GroupEvent): GroupEffect[] {
   return turn.effects
 }
 
-/** When `time` has something to do next, by the monotonic clock; null: never, as things are. */
+/** The monotonic time at which `time` next has work to do. Null if it has none in the group's current state. */
 export function nextDeadlineMs(group: Group): number | null {
   const { membership } = group
   if (membership !== null) return group.state === 'Dead' || group.closed !== null ? null : membership.nextDeadlineMs()
@@ -110,7 +110,7 @@ function onTime(turn: Turn): void {
   if (group.sessionsCheckMs <= nowMs) endSessions(turn)
 }
 
-/** A group that is closed, or about to be gone, takes nothing on any more. */
+/** The error for a request to a group that is closed or being deleted, or NONE if the event may proceed. */
 function refusalOf(group: Group, event: GroupEvent): KafkaErrorName {
   if (group.closed !== null) return group.closed
   if (group.state !== 'Dead') return 'NONE'
@@ -175,7 +175,10 @@ function refuseRequest(turn: Turn, event: GroupEvent, error: KafkaErrorName): vo
   }
 }
 
-/** What is under way may still become durable; nobody here will say so. */
+/**
+ * Fails all pending requests with `error`. Writes in flight may still become durable, but this coordinator will not
+ * confirm them.
+ */
 function close(turn: Turn, error: KafkaErrorName): void {
   const { group } = turn
   for (const member of group.members.values()) {
@@ -191,7 +194,10 @@ function close(turn: Turn, error: KafkaErrorName): void {
   group.closed = error
 }
 
-/** A group that lost its last member in this step is written; who left is told when that is durable. */
+/**
+ * Ends a step. A group that lost its last member in this step is written as empty, and the LeaveGroup response waits
+ * until that write is durable.
+ */
 function finish(turn: Turn): void {
   const { group, leave: left } = turn
   if (group.membership?.exists === false && group.writes.size === 0) group.membership = null

@@ -1,7 +1,7 @@
 /**
- * JoinGroup. A new dynamic member is first given its id, so that a client that loses the answer and asks again is not two
- * members (KIP-394). A static member is known by its instance id and takes the place of its former self, if it can without a
- * rebalance (KIP-345).
+ * JoinGroup. A new dynamic member is first given its member id, so that a client that loses the response and retries
+ * does not become two members (KIP-394). A static member is identified by its instance id and replaces its previous
+ * incarnation, without a rebalance if possible (KIP-345).
  */
 import { unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -64,8 +64,8 @@ export function join(turn: Turn, request: RequestNumber, asked: JoinRequest, uui
 }
 
 /**
- * While members join, it is those that have joined that count: a group that is too large (the limit was lowered) so gets rid
- * of whoever joins last.
+ * During a rebalance only the members that have rejoined count towards the limit. A group that is too large because the
+ * limit was lowered thus drops the members that join last.
  */
 function hasRoomFor(group: Group, memberId: string): boolean {
   const { membersMax } = group.settings
@@ -108,7 +108,7 @@ function joinAsNew(turn: Turn, request: RequestNumber, asked: JoinRequest, uuid:
   }
 }
 
-/** Gives an id out, for as long as the member's session would last. */
+/** Registers a pending member id, which stays valid for the member's session timeout. */
 function expectMember(turn: Turn, memberId: string, sessionMs: number): void {
   const { group, at } = turn
   makeRoomForId(group, memberId)
@@ -133,7 +133,8 @@ function addMember(turn: Turn, request: RequestNumber, asked: JoinRequest, membe
   putMember(group, member, asked.protocolType)
   tell(turn, { of: 'joined', member: nameOf(member) })
   awaitJoin(turn, member, request)
-  // It cannot send heartbeats while its join waits. Its client may be gone, though, and have begun anew.
+  // A new member cannot heartbeat while its join is pending, so it gets a separate timeout. It needs one, because its
+  // client may have given up and joined again under another id.
   endSessionAt(group, member, at.monotonicMs + group.settings.newMemberJoinMaxMs)
   rebalance(turn)
 }
@@ -150,8 +151,9 @@ function joinAsKnown(turn: Turn, request: RequestNumber, asked: JoinRequest): vo
 }
 
 /**
- * Who says nothing new gets the generation that it is in: it missed the answer. But a stable group's leader begins a rebalance
- * by joining: something may have changed for its assignment that nobody's metadata shows, such as partitions of a topic.
+ * A member that rejoins with unchanged protocols has missed the response, and gets the current generation again. The
+ * exception is a stable group's leader, whose join starts a rebalance: its assignment may depend on changes that no
+ * member's metadata shows, such as a topic's partition count.
  */
 function isInGenerationAlready(group: Group, member: Member, asked: JoinRequest): boolean {
   if (!saysTheSame(member, asked.protocols)) return false
@@ -193,7 +195,10 @@ function replaceStatic(turn: Turn, request: RequestNumber, asked: JoinRequest, f
   })
 }
 
-/** The new id is durable. A rebalance that began meanwhile has the member among those that joined, and answers it itself. */
+/**
+ * The static member's new id is durable, so its join is completed. If a rebalance began meanwhile, the member counts as
+ * joined, and that rebalance responds instead.
+ */
 export function staticMemberStored(turn: Turn, then: StaticMemberWrite): void {
   const { group } = turn
   const member = group.members.get(then.memberId)
@@ -207,14 +212,15 @@ export function staticMemberStored(turn: Turn, then: StaticMemberWrite): void {
     protocolType: group.protocolType,
     protocol: group.protocol,
     memberId: then.memberId,
-    // A leader that cannot be told to skip the assignment must not know that it leads: there is none to make. KIP-814.
+    // A leader whose client cannot be told to skip the assignment must not learn that it is the leader, because no
+    // assignment is needed (KIP-814).
     leader: (then.skipsAssignment ? group.leader : then.formerLeader) ?? '',
     skipAssignment: then.skipsAssignment && isLeader,
     members: then.skipsAssignment && isLeader ? membersForLeader(group) : [],
   })
 }
 
-/** The member goes back to being its former self, whose id is the one that the log knows. */
+/** The write failed, so the static member reverts to its previous member id, which is the one in the log. */
 export function staticMemberFailed(turn: Turn, then: StaticMemberWrite, error: KafkaErrorName) {
   const { group } = turn
   const member = group.members.get(then.memberId)
@@ -226,7 +232,7 @@ export function staticMemberFailed(turn: Turn, then: StaticMemberWrite, error: K
   touch(turn, then.former)
 }
 
-/** Any rebalance that ended would have answered the join. */
+/** Whether the join is still pending in a stable group. Any completed rebalance would have responded to it. */
 function isStillHeld(group: Group, then: StaticMemberWrite): boolean {
   return group.state === 'Stable' && group.members.get(then.memberId)?.joining === then.request
 }

@@ -1,6 +1,6 @@
 /**
- * A group whose log has been read takes up where its last generation was stored. Its members' sessions begin anew: how long
- * they had been silent nobody knows, and while the broker was away they could not speak.
+ * Restores a group from its last stored generation after the log has been read. The members' sessions restart, because
+ * it is unknown how long they had been silent, and they could not heartbeat while the coordinator was down.
  */
 
 import { invariant } from '../../../base/invariant.ts'
@@ -30,7 +30,7 @@ export function restore(turn: Turn): void {
     group.state = 'Stable'
   }
   group.subscribed = topicsOf(group)
-  // The limit was lowered. Those that join last have to go.
+  // `group.max.size` was lowered. The rebalance drops the members that rejoin last.
   if (group.members.size > group.settings.membersMax) rebalance(turn)
 }
 
@@ -42,7 +42,7 @@ function restoreMember(stored: StoredMember, protocol: string): Member {
     clientId,
     clientHost,
     sessionMs: sessionTimeoutMs,
-    // Records of before there were rebalance timeouts.
+    // Old records have no rebalance timeout.
     rebalanceMs: stored.rebalanceTimeoutMs < 0 ? sessionTimeoutMs : stored.rebalanceTimeoutMs,
     protocols: [{ name: protocol, metadata: stored.subscription }],
     assignment,

@@ -1,6 +1,7 @@
 /**
- * Who is in a group, and what they can agree on. Counts of what waits and of who supports which protocol are kept as members
- * come, change and go, so that no join costs more for there being many members.
+ * A classic group's members and the protocols that they support. The counts of pending joins and of each protocol's
+ * supporters are updated as members join, change and leave, so that the cost of a join does not grow with the number of
+ * members.
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { Farewell } from '../../../engine/api/events.ts'
@@ -15,7 +16,7 @@ import { subscribedTopics } from './subscription.ts'
 
 export const noAssignment = Buffer.alloc(0)
 
-/** Copies what it keeps: the request's bytes are a view of somebody's socket chunk. */
+/** Copies the protocol metadata, because the request's buffers are views into a socket chunk. */
 export function memberOf(join: JoinRequest, memberId: string): Member {
   return {
     memberId,
@@ -40,7 +41,7 @@ function ownProtocols(protocols: readonly GroupProtocol[]): GroupProtocol[] {
   return [...byName.values()]
 }
 
-/** Puts a member in whose requests do not wait yet. */
+/** Adds a member, which must not have pending requests yet. */
 export function putMember(group: Group, member: Member, protocolType: string): void {
   invariant(!group.members.has(member.memberId), 'a member is put into its group once')
   invariant(member.joining === null && member.syncing === null, 'nothing of it waits yet')
@@ -53,7 +54,7 @@ export function putMember(group: Group, member: Member, protocolType: string): v
   count(group, member, 1)
 }
 
-/** Takes a member out; what waits of it hears that it is not known. */
+/** Removes a member, and fails its pending JoinGroup and SyncGroup with UNKNOWN_MEMBER_ID. */
 export function dismiss(turn: Turn, member: Member, why: Farewell, reason: string | null = null): void {
   tell(turn, { of: 'gone', member: nameOf(member), why, reason })
   failJoin(turn, member, '', 'UNKNOWN_MEMBER_ID')
@@ -72,8 +73,8 @@ export function removeMember(group: Group, member: Member): void {
 }
 
 /**
- * Puts another into a static member's place, under its own id: leader if that was, still to sync if that was. What waits of
- * the former one is fenced: two programs use one instance id, and the newest is right.
+ * Replaces a static member with a new one under a new member id. The new member inherits the leadership and the duty to
+ * sync. The former member's pending requests are fenced: if two clients use one instance id, the newer one wins.
  */
 export function replaceMember(turn: Turn, former: Member, member: Member): void {
   const { group } = turn
@@ -87,7 +88,7 @@ export function replaceMember(turn: Turn, former: Member, member: Member): void 
   if (wasUnsynced) group.unsynced.add(member.memberId)
 }
 
-/** What a member says of itself when it joins again. */
+/** Updates a rejoining member's protocols and timeouts. */
 export function updateMember(group: Group, member: Member, join: JoinRequest): void {
   count(group, member, -1)
   member.protocols = ownProtocols(join.protocols)
@@ -101,21 +102,21 @@ export function assignTo(group: Group, member: Member, assignment: Buffer): void
   member.assignment = assignment
 }
 
-/** Gives an id out until then. */
+/** Registers a pending member id that is valid until `endMs`. */
 export function putPending(group: Group, memberId: string, endMs: number): void {
   invariant(!group.pending.has(memberId), 'an id is given out once')
   group.pendingBytes += memberId.length
   group.pending.set(memberId, endMs)
 }
 
-/** Takes an id back; false when it was not given out. */
+/** Removes a pending member id. Returns false if it was not pending. */
 export function forgetPending(group: Group, memberId: string): boolean {
   const wasThere = group.pending.delete(memberId)
   if (wasThere) group.pendingBytes -= memberId.length
   return wasThere
 }
 
-/** Whether what somebody brings is more than one may, or than there is room for beside the others. */
+/** Whether the join's data exceeds the limit for one member, or would push the group over its limit. */
 export function isTooLarge(group: Group, join: JoinRequest): boolean {
   const { memberBytesMax, groupBytesMax } = group.settings
   const bytes = bytesOf(join)
@@ -125,7 +126,7 @@ export function isTooLarge(group: Group, join: JoinRequest): boolean {
   return bytes > memberBytesMax || group.memberBytes - freed + bytes > groupBytesMax
 }
 
-/** What a member brings, without its assignment. */
+/** The size of a member's ids and protocol metadata, without its assignment. */
 function bytesOf(member: Pick<Member, 'memberId' | 'instanceId' | 'clientId' | 'clientHost' | 'protocols'>): number {
   const { memberId, instanceId, clientId, clientHost } = member
   const names = memberId.length + (instanceId?.length ?? 0) + clientId.length + clientHost.length
@@ -141,7 +142,7 @@ function count(group: Group, member: Member, by: 1 | -1): void {
   }
 }
 
-/** Who somebody says to be: a static member's instance id must be its own, and the id one of a member. */
+/** Validates a request's member id. It must belong to a member, and a given instance id must map to that member id. */
 export function memberError(
   group: Group,
   { memberId, instanceId }: { readonly memberId: string; readonly instanceId: string | null },
@@ -154,7 +155,10 @@ export function memberError(
   return group.members.has(memberId) ? 'NONE' : 'UNKNOWN_MEMBER_ID'
 }
 
-/** Whether these could be a member's: in a group that is not empty, one of them must be everybody's. */
+/**
+ * Whether the joining member's protocols are compatible with the group. In a non-empty group, one of them must be
+ * supported by all members.
+ */
 export function isSupported(group: Group, join: JoinRequest): boolean {
   if (group.state === 'Empty') return join.protocolType !== '' && join.protocols.length > 0
   return (
@@ -163,7 +167,7 @@ export function isSupported(group: Group, join: JoinRequest): boolean {
   )
 }
 
-/** Whether a member says the same of itself as before. */
+/** Whether the protocols and their metadata equal those that the member sent before. */
 export function saysTheSame(member: Member, protocols: readonly GroupProtocol[]): boolean {
   return (
     member.protocols.length === protocols.length &&
@@ -174,7 +178,10 @@ export function saysTheSame(member: Member, protocols: readonly GroupProtocol[])
   )
 }
 
-/** Every member votes for the first of its protocols that all can do; the most votes win, the first voted for among equals. */
+/**
+ * Each member votes for the first of its protocols that all members support. The protocol with the most votes wins, and
+ * a tie goes to the one voted for first.
+ */
 export function selectProtocol(group: Group): string {
   const votes = new Map<string, number>()
   for (const member of group.members.values()) {
@@ -186,14 +193,14 @@ export function selectProtocol(group: Group): string {
   return winner
 }
 
-/** What the members subscribe to with the group's protocol; null when that cannot be known. */
+/** The topics that the members subscribe to under the group's protocol. Null if that cannot be determined. */
 export function topicsOf(group: Group): Set<string> | null {
   if (group.protocolType !== consumerProtocol) return null
   const { protocol } = group
   return subscribedTopics(Array.from(group.members.values(), member => metadataOf(member, protocol)))
 }
 
-/** The longest that a member wants to be waited for. */
+/** The largest rebalance timeout of any member. */
 export function rebalanceTimeoutMs(group: Group): number {
   let longest = 0
   for (const { rebalanceMs } of group.members.values()) longest = Math.max(longest, rebalanceMs)
@@ -204,7 +211,7 @@ export function allJoined(group: Group): boolean {
   return group.joiningCount === group.members.size && group.pending.size === 0
 }
 
-/** The group as it is written, with these assignments. */
+/** The group's record for the log, with the assignments that `assignmentOf` returns. */
 export function storedGroup(
   group: Group,
   assignmentOf: (member: Member) => Buffer = member => member.assignment,

@@ -1,7 +1,7 @@
 /**
- * Offsets come and go: commits of members and of programs that are none, deletion by operators, by age, and with their topic
- * or the whole group. Nothing of it holds before it is written. What a transaction has staged is not there yet: only its marker
- * makes something of it, so nothing here takes it away.
+ * Commits and deletes a group's offsets. Commits come from members and from clients that are not members. Offsets are
+ * deleted by operators, by expiry, with their topic, or with the whole group. No change takes effect before it is
+ * durable. Offsets that a transaction has staged are resolved only by its marker, so no deletion here touches them.
  */
 import { noTopicId, type TopicId } from '../../../base/ids.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -33,8 +33,8 @@ export function commit(turn: Turn, request: RequestNumber, asked: CommitRequest)
 }
 
 /**
- * A member commits in its generation. Who is none may while there are no members: a program that deals its partitions out
- * itself, or an operator.
+ * A member must commit in the current generation. A non-member, such as a consumer with manually assigned partitions or
+ * an operator, may commit only while the group is empty.
  */
 function commitError(group: Group, asked: CommitRequest): KafkaErrorName {
   const { generation, memberId, instanceId } = asked
@@ -44,13 +44,15 @@ function commitError(group: Group, asked: CommitRequest): KafkaErrorName {
   const error = memberError(group, asked)
   if (error !== 'NONE') return error
   if (generation !== group.generation) return 'ILLEGAL_GENERATION'
-  // It knows the new generation, but not yet what it has been assigned in it: what it commits may be another's.
+  // The member knows the new generation but not yet its assignment, so it might commit a partition that now belongs to
+  // another member.
   return group.state === 'CompletingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
 /**
- * Who does not say who it is may stage offsets in any group (before version 3 of TxnOffsetCommit nobody can say); who does must be a
- * member in this generation (KIP-447). A rebalance under way is no matter: until the next generation nobody else has its partitions.
+ * Validates a TxnOffsetCommit. A request without a member identity may stage offsets in any group; before version 3 it
+ * cannot carry one. A request with an identity must come from a member of the current generation (KIP-447). A rebalance
+ * in progress does not matter, because no other member gets its partitions before the next generation.
  */
 function stagingError(group: Group, asked: CommitRequest): KafkaErrorName {
   const { generation, memberId, instanceId } = asked
@@ -72,7 +74,10 @@ function offsetRecord(
   return { of: 'offset', groupId: group.groupId, topic, partition, value }
 }
 
-/** OffsetDelete: of a live consumer group only what nobody subscribes to; of other live groups nothing can be known. */
+/**
+ * OffsetDelete. In an active group of consumers, only the offsets of unsubscribed topics may be deleted. Other active
+ * groups are refused, because their subscriptions are unknown.
+ */
 export function deleteOffsets(turn: Turn, request: RequestNumber, partitions: readonly TopicPartition[]): void {
   const { group } = turn
   const error = deleteOffsetsError(group)
@@ -104,7 +109,7 @@ export function topicDeleted(turn: Turn, topic: string, topicId: TopicId): void 
   if (records.length > 0) write(turn, records, { of: 'nothing' })
 }
 
-/** What the log will say of a topic's partitions when all that is under way is written; null: a tombstone. */
+/** A topic's offsets as they will be once all writes in flight are durable. Null stands for a tombstone. */
 function newestOffsets(group: Group, topic: string): Map<number, CommittedOffset | null> {
   const newest = new Map<number, CommittedOffset | null>(group.offsets.get(topic))
   for (const { producer, records } of group.writes.values())
@@ -113,7 +118,7 @@ function newestOffsets(group: Group, topic: string): Map<number, CommittedOffset
   return newest
 }
 
-/** Ends the group, if nobody is in it. It takes no more requests, and is gone when that is durable. */
+/** Deletes the group if it has no members. It accepts no more requests, and is gone when the tombstones are durable. */
 export function deleteGroup(turn: Turn, request: RequestNumber): void {
   const { group } = turn
   if (!exists(group)) {
@@ -146,7 +151,7 @@ function membershipTombstones(group: Group): readonly GroupRecord[] {
   return hasStoredGeneration(group) ? [{ of: 'group', groupId: group.groupId, value: null }] : []
 }
 
-/** What the log has of the group, or will have when all writes under way have come back. */
+/** Whether the log has a generation record of the group, or a write of one is in flight. */
 export function hasStoredGeneration(group: Group): boolean {
   if (group.stored !== null) return true
   for (const { records } of group.writes.values())
@@ -155,8 +160,8 @@ export function hasStoredGeneration(group: Group): boolean {
 }
 
 /**
- * The end is durable. Ids given out are void. Where transactions have staged offsets, or have ended with some while the end was being
- * written, a group without members begins with those.
+ * Completes a group's deletion once it is durable. Pending member ids become invalid. If transactions have staged
+ * offsets, or committed some while the deletion was being written, a new empty group starts with those offsets.
  */
 export function buried(group: Group): void {
   group.membership = null
@@ -168,12 +173,15 @@ export function buried(group: Group): void {
   group.subscribed = null
 }
 
-/** The end could not be written: the group is what it was. */
+/** The deletion could not be written, so the group returns to the state Empty. */
 export function revived(group: Group): void {
   group.state = 'Empty'
 }
 
-/** What has been kept long enough goes; what is being written stays, whatever it says, and what a transaction may yet write. */
+/**
+ * Deletes the offsets that are past their retention. It skips partitions with any write in flight, and those that a
+ * transaction may still commit.
+ */
 export function expire(turn: Turn): void {
   const { group, at } = turn
   const busy = keysUnderWay(group)
@@ -199,7 +207,10 @@ function tombstone(group: Group, { topic, partition }: TopicPartition): GroupRec
 
 type Keys = Map<string, Set<number>>
 
-/** Partitions with an offset, or with one being written: its tombstone comes behind it. */
+/**
+ * The partitions that have an offset or a write in flight. A tombstone for such a partition is appended after that
+ * write.
+ */
 function heldKeys(group: Group): Keys {
   const keys = keysUnderWay(group)
   for (const { topic, partition } of eachOffset(group.offsets)) addKey(keys, topic, partition)

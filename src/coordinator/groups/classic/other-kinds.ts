@@ -1,13 +1,14 @@
 /**
- * A group whose membership is of another kind (`model/membership.ts`): its requests, and changes of kind. The classic state of such a
- * group is that of a group that nobody has joined.
+ * Handles groups of a non-classic type (`model/membership.ts`): their requests, and changes of a group's type. The
+ * classic state of such a group is that of a group that no member has joined.
  *
- * A change of kind writes the new kind's records and the old kind's tombstones, and waits for neither. Whichever of them reach the log,
- * a load takes the kind of the last record that is no tombstone.
+ * A change of type writes the new type's records and the old type's tombstones, and waits for neither. Whichever of
+ * them reach the log, a load uses the type of the last record that is not a tombstone.
  *
- * Half of a conversion with members would not be sound: their partitions would seem free. So a kind that can inherit members has one first
- * write, of the stored generation, its own records and the generation's tombstone. A load that finds no tombstone drops the records, and
- * the generation at the beginning drops those of an earlier attempt. No member hears of an assignment before that write is durable.
+ * A half-written conversion of a group with members would be unsafe, because their partitions would seem unassigned. So
+ * a type that can inherit members begins with a single write: the stored classic generation, its own records, and then
+ * the generation's tombstone. A load that finds no tombstone drops the new records. The leading generation record drops
+ * the records of any earlier attempt. No member is sent an assignment before that write is durable.
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { GroupRecord, KindRecord } from '../model/group-record.ts'
@@ -78,7 +79,10 @@ export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask'
   adopt(group, membership, group.converting !== null)
 }
 
-/** Gives a new membership the group's members, if there are any. Returns why it cannot have the group, or null. The group stays as it is. */
+/**
+ * Passes the classic group's members, if any, to a new membership. Returns why the membership cannot take over the
+ * group, or null. Does not change the group itself.
+ */
 export function takeOver(turn: Turn, membership: Membership): string | null {
   const { group } = turn
   if (!exists(group) || (membership.isConvertible && mayGiveWay(group))) return null
@@ -97,7 +101,10 @@ export function takeOver(turn: Turn, membership: Membership): string | null {
   )
 }
 
-/** The members whose requests wait join again, and then reach the membership. */
+/**
+ * Removes the classic members. Those with pending requests get REBALANCE_IN_PROGRESS and rejoin, which then reaches the
+ * new membership.
+ */
 function handOverMembers(turn: Turn): void {
   const { group } = turn
   for (const member of [...group.members.values()]) {
@@ -115,7 +122,7 @@ export function whyNotOfKind(group: Group, type: Membership['type']): string {
   return exists(group) ? `Group ${group.groupId} is not a ${type} group.` : `Group ${group.groupId} not found.`
 }
 
-/** JoinGroup makes an empty consumer or streams group a classic one. */
+/** JoinGroup for a non-classic group. It turns an empty consumer or streams group into a classic one. */
 export function joinOtherKind(turn: Turn, former: Membership, asked: Extract<GroupEvent, { do: 'join' }>): void {
   const { group } = turn
   if (former.hasMembers && former.classicMembers !== undefined) {
@@ -140,7 +147,8 @@ export function joinOtherKind(turn: Turn, former: Membership, asked: Extract<Gro
   join(turn, asked.request, asked.join, asked.uuid)
   if (group.members.size === 0 && group.pending.size === 0) return
   group.membership = null
-  // Without a record the group would be a simple one after a crash, whose offsets expire by the time of their commit.
+  // Without this record the group would load as a simple group after a crash, and its offsets would expire by their
+  // commit time.
   write(turn, [{ of: 'group', groupId: group.groupId, value: empty }], nothing)
   removeRecords(turn, former)
 }
@@ -150,7 +158,7 @@ export function leaveOtherKind(turn: Turn, membership: Membership, asked: Extrac
   else membership.leave(stepOf(turn, membership), asked.leave, (step, left) => step.respond(asked.request, left))
 }
 
-/** During a load. */
+/** Applies a non-classic group's record during a load. */
 export function applyKindRecord(group: Group, record: KindRecord, type: string, create: () => Membership): void {
   if (group.membership?.type !== type) {
     if (record.value === null) return
@@ -162,7 +170,10 @@ export function applyKindRecord(group: Group, record: KindRecord, type: string, 
   if (!group.membership.exists) group.membership = null
 }
 
-/** The whole log has been applied. A generation that is still stored means that the conversion was cut off. */
+/**
+ * Finishes the load of a non-classic group. If a classic generation is still stored, the conversion was interrupted,
+ * and the classic group is restored.
+ */
 export function loadOtherKind(turn: Turn, membership: Membership): void {
   if (turn.group.stored === null) {
     membership.loaded(stepOf(turn, membership))
@@ -181,7 +192,7 @@ function removeRecords(turn: Turn, former: Membership): void {
   if (tombstones.length > 0) write(turn, tombstones, nothing)
 }
 
-/** `isUnconfirmed`: the stored generation holds until its tombstone is durable. */
+/** With `isUnconfirmed`, the stored classic generation is kept until its tombstone is durable. */
 function adopt(group: Group, membership: Membership, isUnconfirmed: boolean): void {
   for (const memberId of group.pending.keys()) forgetPending(group, memberId)
   group.membership = membership

@@ -1,4 +1,4 @@
-/** What can be asked of a group without changing it: its description, its line in a list, its offsets. */
+/** Read-only queries of a group: DescribeGroups, ListGroups and OffsetFetch. */
 
 import type { TopicId } from '../../../base/ids.ts'
 import type { CommittedOffset } from '../model/group-record.ts'
@@ -7,7 +7,10 @@ import { eachOffset, isUnstable } from './durable.ts'
 import type { Group, Member } from './state.ts'
 import { exists } from './state.ts'
 
-/** Metadata is told of a stable group only: before that there is no protocol whose metadata it could be. */
+/**
+ * Member metadata is returned only for a stable group, because before that no protocol has been settled that it could
+ * belong to.
+ */
 export function describe(group: Group): DescribedGroup {
   if (!exists(group)) return describeMissing(group.groupId)
   const { groupId, membership } = group
@@ -35,7 +38,7 @@ export function describe(group: Group): DescribedGroup {
   }
 }
 
-/** A group of any kind, for people. */
+/** Describes a group of any type, for display to users. */
 export function view(group: Group): DescribedGroup {
   const { groupId, membership } = group
   if (membership === null) return describe(group)
@@ -43,7 +46,7 @@ export function view(group: Group): DescribedGroup {
   return { error: 'NONE', message: null, groupId, type, state, protocolType, ...membership.view() }
 }
 
-/** Before version 6 of DescribeGroups there is no error: the group is Dead. */
+/** Before version 6, DescribeGroups returns no error for a missing group, only the state Dead. */
 export function describeMissing(groupId: string): DescribedGroup {
   return {
     error: 'GROUP_ID_NOT_FOUND',
@@ -56,7 +59,7 @@ export function describeMissing(groupId: string): DescribedGroup {
   }
 }
 
-/** Null: there is no such group. */
+/** Returns null if the group does not exist. */
 export function listed(group: Group): ListedGroup | null {
   if (!exists(group)) return null
   const { groupId, membership } = group
@@ -67,8 +70,9 @@ export function listed(group: Group): ListedGroup | null {
 }
 
 /**
- * Null for everything that the group has. What is not there has offset -1: no error, a consumer starts as it is set to. What
- * was committed of a topic that is gone is not there, although its tombstone may not be durable yet.
+ * Returns the committed offsets of `partitions`, or all of them if that is null. A missing offset is -1 without an
+ * error, so that the consumer applies its reset policy. Offsets of a deleted topic count as missing, even if their
+ * tombstones are not durable yet.
  */
 export function fetchOffsets(
   group: Group,
@@ -100,11 +104,11 @@ export function fetchOffsets(
 
 export interface FirstOffsets {
   readonly offsets: readonly { readonly topic: string; readonly partition: number; readonly value: CommittedOffset }[]
-  /** Of those that were asked for, with those beyond the bound. */
+  /** The number of offsets of the wanted topics, including those beyond the limit. */
   readonly total: number
 }
 
-/** At most `max` of the group's offsets of some topics, in order of topic and partition. */
+/** Returns at most `max` of the group's offsets for the wanted topics, sorted by topic and partition. */
 export function firstOffsets(group: Group, isWanted: (topic: string) => boolean, max: number): FirstOffsets {
   const offsets: FirstOffsets['offsets'][number][] = []
   let total = 0
@@ -118,7 +122,7 @@ export function firstOffsets(group: Group, isWanted: (topic: string) => boolean,
   return { offsets, total }
 }
 
-/** What a member said for one protocol. */
+/** The metadata that a member sent for one protocol. */
 export function metadataOf(member: Member, protocol: string | null): Buffer {
   return member.protocols.find(({ name }) => name === protocol)?.metadata ?? Buffer.alloc(0)
 }

@@ -1,6 +1,7 @@
 /**
- * A rebalance, in the order of its life: it is begun, waits until all members have joined or the time is over, makes the next
- * generation, and waits for everybody's sync and the leader's assignment. Anybody's coming or going begins the next one.
+ * The phases of a rebalance, in order. It starts, waits until all members have joined or the timeout expires, creates
+ * the next generation, and waits for every member's SyncGroup and the leader's assignment. Any member that joins or
+ * leaves starts the next rebalance.
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -9,10 +10,13 @@ import { allJoined, assignTo, dismiss, noAssignment, rebalanceTimeoutMs, selectP
 import type { Group, JoinTimer } from './state.ts'
 import { finishSync, type Turn, takeJoin, tell, tellGeneration, touch } from './step-context.ts'
 
-/** Between two looks at whether anybody joins, whatever the members' own timeouts say: zero must not become a busy loop. */
+/**
+ * The minimum delay before checking again whether a member has joined, so that rebalance timeouts of zero do not cause
+ * a busy loop.
+ */
 const postponeMinMs = 1_000
 
-/** Somebody came, went or wants something else: the next rebalance begins, or goes on if one is under way. */
+/** Called when a member joins, leaves or changes its protocols. Starts a rebalance, or advances the one in progress. */
 export function rebalance(turn: Turn): void {
   if (turn.group.state === 'PreparingRebalance') completeIfAllJoined(turn)
   else prepare(turn)
@@ -33,26 +37,31 @@ function prepare(turn: Turn): void {
   else group.joinTimer = { endMs: at.monotonicMs + rebalanceTimeoutMs(group), initial: null }
 }
 
-/** The first rebalance gives others of the group time to come too: they mostly start together. */
+/** The first rebalance waits for more members, because a group's consumers usually start together. */
 function initialTimer(group: Group, nowMs: number): JoinTimer {
   const delayMs = group.settings.initialRebalanceDelayMs
   const remainingMs = Math.max(rebalanceTimeoutMs(group) - delayMs, 0)
   return { endMs: nowMs + delayMs, initial: { delayMs, remainingMs } }
 }
 
-/** An initial rebalance takes its time, even if all that are known have joined. */
+/** An initial rebalance waits out its delay even if all known members have joined. */
 export function completeIfAllJoined(turn: Turn): void {
   const { group } = turn
   if (group.state !== 'PreparingRebalance' || group.stateBefore === 'Empty') return
   if (allJoined(group)) completeJoin(turn)
 }
 
-/** Somebody who was waited for does not come: an initial rebalance too has nothing to wait for when all are there. */
+/**
+ * Called when an awaited member has timed out. If all others have joined, the rebalance completes, even an initial one.
+ */
 export function completeWithoutMissing(turn: Turn): void {
   if (turn.group.state === 'PreparingRebalance' && allJoined(turn.group)) completeJoin(turn)
 }
 
-/** The time to join is over, unless this was an initial rebalance's and somebody came. */
+/**
+ * The join timeout has expired. The join phase completes, unless this is an initial rebalance that a new member has
+ * extended.
+ */
 export function onJoinTimer(turn: Turn): void {
   const { group, at } = turn
   const timer = nextInitialTimer(group, at.monotonicMs)
@@ -71,8 +80,9 @@ function nextInitialTimer(group: Group, nowMs: number): JoinTimer | null {
 }
 
 /**
- * Who has joined makes the next generation. Dynamic members that have not are gone; static ones stay as long as their session
- * does, for they may just be restarting. If only such are left, there is nobody yet to lead.
+ * Creates the next generation from the members that have joined. Dynamic members that have not rejoined are removed.
+ * Static members stay until their session expires, because they may just be restarting. If only such members are left,
+ * there is no leader yet, and the rebalance keeps waiting.
  */
 function completeJoin(turn: Turn): void {
   const { group, at } = turn
@@ -89,7 +99,10 @@ function completeJoin(turn: Turn): void {
   }
 }
 
-/** The leader is one that has joined: the present one, or the first. */
+/**
+ * The leader must be a member that has joined: the current leader if it has, otherwise the first that has. Returns
+ * false if none has.
+ */
 function electJoinedLeader(group: Group): boolean {
   if (group.leader !== null && group.members.get(group.leader)?.joining !== null) return true
   for (const member of group.members.values()) {
@@ -135,7 +148,7 @@ function tellRebalanced(turn: Turn): void {
   tell(turn, { of: 'rebalanced', generation, members: members.size, protocol })
 }
 
-/** Members that joined and never asked for their assignment are gone. */
+/** Removes the members that joined but did not send SyncGroup in time. */
 export function onSyncTimer(turn: Turn): void {
   const { group } = turn
   invariant(group.unsynced.size > 0, 'time runs while somebody has not asked')
@@ -146,7 +159,7 @@ export function onSyncTimer(turn: Turn): void {
   rebalance(turn)
 }
 
-/** Takes it that a member has asked for its assignment. */
+/** Records that a member has sent SyncGroup. */
 export function noteSync(group: Group, memberId: string): void {
   group.unsynced.delete(memberId)
   if (group.unsynced.size === 0) group.syncEndMs = null
@@ -158,19 +171,19 @@ function forgetSync(group: Group): void {
   group.assigning = false
 }
 
-/** The leader's assignment is durable: it holds, and everybody that has asked for it gets it. */
+/** The leader's assignment is durable and takes effect. Every member with a pending SyncGroup gets its assignment. */
 export function stabilize(turn: Turn, assignments: ReadonlyMap<string, Buffer>): void {
   const { group } = turn
   group.assigning = false
   for (const member of group.members.values()) {
     assignTo(group, member, assignments.get(member.memberId) ?? noAssignment)
-    // Whose session ran out while its sync waited has not been taken for gone.
+    // Restart the session: it may have expired while the SyncGroup was pending, which does not remove the member.
     if (finishSync(turn, member, 'NONE')) touch(turn, member)
   }
   transition(turn, 'Stable')
 }
 
-/** The generation gets no assignment; who waits for one has to join again. */
+/** Abandons the generation's assignment. Pending SyncGroup requests get `error`, and their members must rejoin. */
 export function resetAssignments(turn: Turn, error: KafkaErrorName): void {
   for (const member of turn.group.members.values()) {
     assignTo(turn.group, member, noAssignment)

@@ -1,7 +1,4 @@
-/**
- * Signs of life, and of its end: heartbeats, sessions that run out, LeaveGroup. Whoever goes, the others' partitions are dealt
- * out anew.
- */
+/** Member liveness: heartbeats, session expiry and LeaveGroup. Whenever a member goes, the group rebalances. */
 import { unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { HeartbeatRequest, LeaveRequest } from '../model/requests.ts'
@@ -25,7 +22,7 @@ function beat(turn: Turn, asked: HeartbeatRequest): KafkaErrorName {
   return group.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
-/** Sessions that are over, and ids given out that nobody came back with. */
+/** Removes members whose sessions have expired, and pending member ids that no client rejoined with in time. */
 export function endSessions(turn: Turn): void {
   const { group, at } = turn
   const nowMs = at.monotonicMs
@@ -38,10 +35,11 @@ export function endSessions(turn: Turn): void {
 
 function endSession(turn: Turn, member: Member): void {
   const { group, at } = turn
-  // What came before it may have removed it, or begun its session anew with a new generation.
+  // Handling an earlier expiry may have removed this member, or restarted its session with a new generation.
   if (group.members.get(member.memberId) !== member) return
   if (member.sessionEndMs > at.monotonicMs) return
-  // Whose request waits is there; it gets a new session with the answer. Of a new member not even that much is known.
+  // A member with a pending request counts as alive, and its session restarts with the response. That does not apply to
+  // a new member, whose client may be gone.
   if (!member.isNew && (member.joining !== null || member.syncing !== null)) {
     member.sessionEndMs = Number.POSITIVE_INFINITY
     return
@@ -63,7 +61,7 @@ function firstSessionEndMs(group: Group): number {
   return first
 }
 
-/** Each of the batch has its own outcome; the rebalance is one for all of them. */
+/** LeaveGroup. Each listed member gets its own result, and a single rebalance covers all of them. */
 export function leave(turn: Turn, request: RequestNumber, asked: LeaveRequest): void {
   const members = asked.members.map(({ memberId, instanceId, reason }) => ({
     memberId,
@@ -74,7 +72,7 @@ export function leave(turn: Turn, request: RequestNumber, asked: LeaveRequest): 
   if (members.some(({ error }) => error === 'NONE')) goOnAfterLeave(turn)
 }
 
-/** An operator names a static member by its instance id alone. */
+/** An operator may identify a static member by its instance id alone. */
 function removeOne(turn: Turn, memberId: string, instanceId: string | null, reason: string | null): KafkaErrorName {
   const { group } = turn
   if (memberId === '') {

@@ -1,10 +1,12 @@
 /**
- * A group as plain data: Kafka's classic consumer group. Members join until all are there or the time is over
- * (PreparingRebalance), the leader tells who gets what (CompletingRebalance), and that holds (Stable) until somebody comes,
- * goes or wants something else. The broker never looks into assignments; into subscriptions only to know the topics.
+ * The state of a group, as plain data, for Kafka's classic group protocol. Members join until all are present or the
+ * timeout expires (PreparingRebalance). The leader then sends the assignment (CompletingRebalance), which holds
+ * (Stable) until a member joins, leaves or changes its protocols. The broker never parses assignments, and parses
+ * subscriptions only for their topics.
  *
- * What is durable, `stored` and `offsets`, changes only when a write has come back or is read from the log. The rest is this
- * life's: a new coordinator starts with the stored generation, and its members join again if it is not theirs.
+ * The durable fields, `stored` and `offsets`, change only when a write completes or a record is read from the log. The
+ * rest exists only in this coordinator's memory. A new coordinator starts from the stored generation, and members of
+ * another generation rejoin.
  */
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
@@ -13,28 +15,34 @@ import type { Membership, Step } from '../model/membership.ts'
 import type { ClassicState, GroupProtocol, LeaveAnswer } from '../model/requests.ts'
 import type { RequestNumber } from './events.ts'
 
-/** Kafka's configs, by their names there. */
+/** The settings of classic groups. Comments give the names of the corresponding Kafka configs. */
 export interface GroupSettings {
   /** `group.min.session.timeout.ms` and `group.max.session.timeout.ms`. */
   readonly sessionMinMs: number
   readonly sessionMaxMs: number
   /** `group.max.size`. */
   readonly membersMax: number
-  /** What a member may bring: metadata for all its protocols and its names, or be assigned. */
+  /** The size limit for one member's ids and protocol metadata together. It also limits the member's assignment. */
   readonly memberBytesMax: number
-  /** What a group keeps of its members, all that together. */
+  /** The size limit for the ids, metadata and assignments of all members together. */
   readonly groupBytesMax: number
-  /** `group.initial.rebalance.delay.ms`: how long an empty group waits for more members once one has come. */
+  /** `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after the first has joined. */
   readonly initialRebalanceDelayMs: number
   /** `offsets.retention.minutes`. */
   readonly offsetsRetentionMs: number
-  /** `offset.metadata.max.bytes`, counted like Kafka does: in UTF-16 units. */
+  /** `offset.metadata.max.bytes`, counted in UTF-16 code units as in Kafka. */
   readonly offsetMetadataMax: number
-  /** How long a new member's first join may wait: it has no session yet, for nothing is known of it. Kafka: 5 minutes. */
+  /**
+   * How long a new member's first join may stay pending. It has no session yet that could show whether it is alive.
+   * Kafka uses 5 minutes.
+   */
   readonly newMemberJoinMaxMs: number
-  /** Ids given out (MEMBER_ID_REQUIRED) and not come back with; the oldest is taken back for the next beyond that. */
+  /**
+   * The limit on pending member ids, which were issued with MEMBER_ID_REQUIRED and not used yet. Beyond it, the oldest
+   * id is dropped.
+   */
   readonly pendingMembersMax: number
-  /** And their length in all. */
+  /** The limit on the total length of the pending member ids. */
   readonly pendingBytesMax: number
 }
 
@@ -59,41 +67,43 @@ export interface Member {
   readonly clientHost: string
   sessionMs: number
   rebalanceMs: number
-  /** In order of preference, names once each. After a reload only the group's own one is known. */
+  /** In order of preference, without duplicate names. After a load, only the group's selected protocol is known. */
   protocols: readonly GroupProtocol[]
   assignment: Buffer
-  /** Its first join has not been answered yet. */
+  /** Whether the member's first JoinGroup is still waiting for its response. */
   isNew: boolean
-  /** Requests of its that wait: at most one of each. */
+  /** The member's pending JoinGroup and SyncGroup requests, at most one of each. */
   joining: RequestNumber | null
   syncing: RequestNumber | null
-  /** By the monotonic clock: without a sign of life till then it is taken for gone. */
+  /** The monotonic time at which the member's session expires unless it is renewed. */
   sessionEndMs: number
 }
 
-/** The end of PreparingRebalance at the latest. */
+/** The deadline of the PreparingRebalance state. */
 export interface JoinTimer {
   readonly endMs: number
-  /** Of an empty group's first rebalance: it is put off while members come. */
+  /** Set for an empty group's first rebalance, which is extended while new members keep joining. */
   readonly initial: { readonly delayMs: number; readonly remainingMs: number } | null
 }
 
-/** A write under way, and what is to happen when it has come back. */
+/** A write in flight, and the action to take when it completes. */
 export interface PendingWrite {
   readonly records: readonly GroupRecord[]
-  /** In whose transaction it is staged; null: it holds when it is durable. */
+  /**
+   * The producer in whose transaction the write is staged. If null, the write takes effect as soon as it is durable.
+   */
   readonly producer: ProducerIdentity | null
   readonly then: AfterWrite
-  /** Null while under way. */
+  /** Null while the write is in flight. */
   outcome: KafkaErrorName | null
 }
 
 export type AfterWrite =
   | { readonly of: 'nothing' }
   | { readonly of: 'membership'; readonly membership: Membership; readonly done: Parameters<Step['write']>[1] }
-  /** Offsets that were kept long enough are gone. */
+  /** The write deletes expired offsets. */
   | { readonly of: 'expiry' }
-  /** NONE where the partition's offset is in the write. */
+  /** `errors` has NONE for each partition whose offset is in the write. */
   | {
       readonly of: 'commit'
       readonly request: RequestNumber
@@ -104,18 +114,18 @@ export type AfterWrite =
       readonly generation: number
       readonly assignments: ReadonlyMap<string, Buffer>
     }
-  /** A static member came back under a new id while the group was stable. */
+  /** A static member rejoined under a new member id while the group was stable. */
   | {
       readonly of: 'staticMember'
       readonly memberId: string
       readonly request: RequestNumber
       readonly skipsAssignment: boolean
-      /** Put back when the write fails. */
+      /** Restored if the write fails. */
       readonly former: Member
       readonly formerLeader: string | null
     }
   | { readonly of: 'leave'; readonly request: RequestNumber; readonly answer: LeaveAnswer }
-  /** The end of the group; null when nobody asked for it. */
+  /** The write deletes the group. `request` is null if the group expired. */
   | { readonly of: 'delete'; readonly request: RequestNumber | null }
   | {
       readonly of: 'deleteOffsets'
@@ -125,7 +135,10 @@ export type AfterWrite =
 
 export type Offsets = Map<string, Map<number, CommittedOffset>>
 
-/** What a transaction will have committed, if it commits. Only its marker ends it: neither deletion nor age touch what is staged. */
+/**
+ * The offsets that a transaction will commit if it commits. Only its marker removes them. Deletion and expiry do not
+ * affect them.
+ */
 export interface StagedOffsets {
   producerEpoch: number
   readonly offsets: Offsets
@@ -134,16 +147,20 @@ export interface StagedOffsets {
 export interface Group {
   readonly groupId: string
   settings: GroupSettings
-  /** Null: the group is classic. Otherwise `state` is Empty, or Dead while the group is being deleted. */
+  /** Null for a classic group. Otherwise `state` is Empty, or Dead while the group is being deleted. */
   membership: Membership | null
-  /** A membership that took the place of the classic group, until its first write is durable (`other-kinds.ts`). */
+  /** The membership that is replacing the classic group, until its first write is durable (`other-kinds.ts`). */
   converting: Membership | null
   state: ClassicState
-  /** Where it came into `state` from: a rebalance of a group that was empty is an initial one. */
+  /** The state before `state`. A rebalance that starts from Empty is an initial one. */
   stateBefore: ClassicState
-  /** By the wall clock; -1 where an old record did not say. */
+  /**
+   * The wall-clock time at which the group entered `state`. -1 if it was loaded from an old record without that time.
+   */
   stateSinceMs: number
-  /** Null: nobody ever joined (a simple group, for its offsets only). Stays when the members go. */
+  /**
+   * Null if no member ever joined: a simple group, which only stores offsets. The value stays after the members leave.
+   */
   protocolType: string | null
   protocol: string | null
   generation: number
@@ -151,40 +168,46 @@ export interface Group {
   readonly members: Map<string, Member>
   /** The member ids of static members by instance id. */
   readonly statics: Map<string, string>
-  /** Ids given out to new members that have not come back with them yet, and until when that is waited for. */
+  /** The member ids that were issued to new members that have not rejoined with them yet, each with its deadline. */
   readonly pending: Map<string, number>
-  /** What is kept of members, bounded by `groupBytesMax`, and of ids given out, bounded by `pendingBytesMax`. */
+  /** The bytes kept for members (limited by `groupBytesMax`) and for pending ids (limited by `pendingBytesMax`). */
   memberBytes: number
   pendingBytes: number
-  /** How many members' joins wait. */
+  /** The number of members with a pending JoinGroup. */
   joiningCount: number
-  /** How many members can do each protocol. */
+  /** The number of members that support each protocol. */
   readonly supporters: Map<string, number>
-  /** Members of this generation that have not asked for their assignment yet. */
+  /** The members of this generation that have not sent SyncGroup yet. */
   readonly unsynced: Set<string>
-  /** Topics that members subscribe to; null when not known: not the consumer protocol, or unreadable. */
+  /**
+   * The topics that members subscribe to. Null if unknown, because the protocol type is not `consumer` or a
+   * subscription is unreadable.
+   */
   subscribed: ReadonlySet<string> | null
   joinTimer: JoinTimer | null
-  /** When `unsynced` members are taken for gone. */
+  /** When the members still in `unsynced` are removed. */
   syncEndMs: number | null
-  /** The leader's assignment for this generation is being written: another one would not count. */
+  /** Whether the leader's assignment for this generation is being written. A second assignment is ignored meanwhile. */
   assigning: boolean
-  /** A member came since the initial rebalance was last put off. */
+  /** Whether a new member has joined since the initial rebalance was last extended. */
   newMemberCame: boolean
-  /** No session ends before this: a lower bound, so that a heartbeat costs nothing. Infinity: there is none. */
+  /**
+   * A lower bound on the earliest session expiry, so that a heartbeat need not recompute it. Infinity if there is no
+   * session.
+   */
   sessionsCheckMs: number
   closed: KafkaErrorName | null
 
   stored: StoredGroup | null
   readonly offsets: Offsets
-  /** By producer id. */
+  /** The staged transactional offsets, by producer id. */
   readonly staged: Map<number, StagedOffsets>
-  /** By their numbers, oldest first. */
+  /** The writes in flight by write number, oldest first. */
   readonly writes: Map<number, PendingWrite>
   lastWrite: number
 }
 
-/** A group that nobody has told anything of yet. */
+/** Creates an empty group without members or offsets. */
 export function newGroup(groupId: string, settings: GroupSettings, nowMs: number): Group {
   return {
     groupId,
@@ -221,12 +244,14 @@ export function newGroup(groupId: string, settings: GroupSettings, nowMs: number
   }
 }
 
-/** What a group, a member and an id that was given out take beside what they bring: of many small ones that is most. */
+/**
+ * The memory overhead of a group, a member and a pending id, beyond their own data. With many small ones, it dominates.
+ */
 const groupOverheadBytes = 4_096
 const memberOverheadBytes = 2_048
 const idOverheadBytes = 256
 
-/** What the group keeps in memory for those who are in it or about to be. */
+/** Estimates the memory that the group uses for its members and pending members. */
 export function keptBytes({ groupId, members, memberBytes, pending, pendingBytes, membership }: Group): number {
   if (membership !== null) return membership.keptBytes
   if (members.size === 0 && pending.size === 0) return 0
@@ -234,7 +259,7 @@ export function keptBytes({ groupId, members, memberBytes, pending, pendingBytes
   return overhead + groupId.length + memberBytes + pendingBytes
 }
 
-/** Whether there is anything to keep. What does not exist has never been there, or is gone for good. */
+/** Whether the group has any state to keep. If not, it never existed or has been deleted. */
 export function exists(group: Group): boolean {
   return (
     group.membership !== null ||

@@ -1,6 +1,6 @@
 /**
- * One step while it runs: the group, when it is, and what it wants done so far. Everything that answers or writes goes through
- * here, so that a request that waits is forgotten in the moment in which it is answered.
+ * The context of one step: the group, the time, and the effects so far. All responses and writes go through this file,
+ * so that a pending request is cleared at the moment its response is emitted.
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { GroupNews, MemberName } from '../../../engine/api/events.ts'
@@ -16,9 +16,12 @@ export interface Turn {
   readonly group: Group
   readonly at: Moment
   readonly effects: GroupEffect[]
-  /** The last member went in this step: at its end the empty group is written. */
+  /** Whether the last member left in this step. The empty group is then written at the end of the step. */
   emptied: boolean
-  /** To be answered at the end of the step or, when that writes, when it is durable that they left. */
+  /**
+   * A LeaveGroup response. It is sent at the end of the step, or, if the step writes the empty group, when that write
+   * is durable.
+   */
   leave: { readonly request: RequestNumber; readonly answer: LeaveAnswer } | null
 }
 
@@ -66,7 +69,10 @@ export const emptyJoinAnswer: JoinAnswer = {
   members: [],
 }
 
-/** Tells a member of the generation that it is in; the leader also of whom it has to assign partitions to. */
+/**
+ * Sends a member the JoinGroup response for the current generation. The leader also gets the list of members to assign
+ * partitions to.
+ */
 export function tellGeneration(turn: Turn, request: RequestNumber, member: Member): void {
   const { group } = turn
   answer(turn, request, {
@@ -89,7 +95,7 @@ export function membersForLeader(group: Group): JoinAnswer['members'] {
   }))
 }
 
-/** The member's join, which does not wait any more; null when none did. */
+/** Clears and returns the member's pending JoinGroup. Returns null if there is none. */
 export function takeJoin(turn: Turn, member: Member): RequestNumber | null {
   const request = member.joining
   if (request === null) return null
@@ -98,7 +104,10 @@ export function takeJoin(turn: Turn, member: Member): RequestNumber | null {
   return request
 }
 
-/** Lets a member's join wait. A member whose former one still does has given up on that. */
+/**
+ * Makes `request` the member's pending JoinGroup. An earlier one that is still pending is failed, because the client
+ * has given up on it.
+ */
 export function awaitJoin(turn: Turn, member: Member, request: RequestNumber): void {
   failJoin(turn, member, member.memberId, 'REBALANCE_IN_PROGRESS')
   member.joining = request
@@ -110,7 +119,7 @@ export function failJoin(turn: Turn, member: Member, memberId: string, error: Ka
   if (request !== null) refuseJoin(turn, request, memberId, error)
 }
 
-/** Answers the member's sync, if one waits, with its assignment; true when one did. */
+/** Responds to the member's pending SyncGroup with its assignment or with `error`. Returns false if none is pending. */
 export function finishSync(turn: Turn, member: Member, error: KafkaErrorName): boolean {
   const request = member.syncing
   if (request === null) return false
@@ -130,7 +139,7 @@ export function answerSync(turn: Turn, request: RequestNumber, error: KafkaError
   })
 }
 
-/** A sign of life: the member's session begins anew. */
+/** Restarts the member's session timeout. */
 export function touch(turn: Turn, member: Member): void {
   endSessionAt(turn.group, member, turn.at.monotonicMs + member.sessionMs)
 }

@@ -1,14 +1,15 @@
 /**
- * Consumers' subscriptions, as far as a broker needs them: the topics. All versions of the consumer protocol begin like
- * version 0 (version, topics, user data), so that much is read and no more. What does not read as that is somebody's own.
+ * Reads the topics from consumers' subscriptions, which is all that the broker needs of them. Every version of the
+ * consumer protocol starts like version 0 (version, topics, user data), so only that much is read. A subscription that
+ * does not parse is treated as a custom format.
  */
 
-/** All topics of these subscriptions; null as soon as one cannot be read. */
+/** The union of these subscriptions' topics. Null if any subscription is unreadable. */
 export function subscribedTopics(subscriptions: Iterable<Uint8Array>): Set<string> | null {
   const topics = new Set<string>()
   let former: Uint8Array | null = null
   for (const subscription of subscriptions) {
-    // Members of a group mostly say the same, ten thousand times.
+    // Skip repeats: in a group of ten thousand members, most send identical subscriptions.
     if (former !== null && Buffer.compare(former, subscription) === 0) continue
     if (!readTopics(subscription, topics)) return null
     former = subscription

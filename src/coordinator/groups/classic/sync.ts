@@ -1,6 +1,6 @@
 /**
- * SyncGroup: a barrier that opens when the leader's assignment is durable. Who comes later, while the group is stable, gets its
- * assignment at once.
+ * SyncGroup: a barrier that opens when the leader's assignment is durable. A member that syncs later, while the group
+ * is stable, gets its assignment at once.
  */
 import { unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -51,7 +51,10 @@ function syncError(group: Group, asked: SyncRequest): KafkaErrorName {
   }
 }
 
-/** Has the leader's word written. Members that it left out get nothing; others that it names are not there. */
+/**
+ * Writes the leader's assignment. Members that it leaves out get an empty assignment, and entries for unknown members
+ * are ignored.
+ */
 function assign(turn: Turn, asked: SyncRequest): void {
   const { group } = turn
   const given = new Map<string, Buffer>()
@@ -84,7 +87,10 @@ function areTooLarge(group: Group, assignments: ReadonlyMap<string, Buffer>): bo
 
 type AssignmentWrite = Extract<AfterWrite, { of: 'assignment' }>
 
-/** If another rebalance began meanwhile, what was written is of a generation that is over, and nobody waits for it. */
+/**
+ * If another rebalance began meanwhile, the written assignment belongs to an old generation, and no member waits for
+ * it.
+ */
 export function assignmentStored(turn: Turn, then: AssignmentWrite): void {
   if (isAwaited(turn.group, then)) stabilize(turn, then.assignments)
 }
@@ -93,7 +99,9 @@ export function assignmentFailed(turn: Turn, then: AssignmentWrite, error: Kafka
   if (isAwaited(turn.group, then)) giveUpGeneration(turn, error)
 }
 
-/** Nobody gets an assignment in it: who waits for one hears why, and all have to join again. */
+/**
+ * Abandons the generation without an assignment. Pending SyncGroup requests get `error`, and all members must rejoin.
+ */
 function giveUpGeneration(turn: Turn, error: KafkaErrorName): void {
   resetAssignments(turn, error)
   rebalance(turn)

@@ -1,6 +1,7 @@
 /**
- * Writes that come back: what is durable is taken over, and who waited for it is answered. In the order of the log, whatever
- * order the results come in: a later commit of a partition is not undone by an earlier one's answer.
+ * Handles completed writes: applies durable records and responds to the requests that waited for them. Results are
+ * processed in log order, whatever order they arrive in, so that an earlier commit's result never overwrites a later
+ * commit of the same partition.
  */
 import { invariant, unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -94,7 +95,10 @@ function failed(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
   }
 }
 
-/** Answers what waits for a write that does not come; joins and syncs are the members'. */
+/**
+ * Fails the request that waits for a write which will not complete. JoinGroup and SyncGroup are not failed here,
+ * because they are tracked on the members.
+ */
 export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'nothing':
@@ -122,12 +126,13 @@ export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): voi
   }
 }
 
-/** A producer has to hear that another has its place by now. */
+/** These errors are passed through, because a producer must learn that it has been fenced. */
 const fencing: ReadonlySet<KafkaErrorName> = new Set(['INVALID_PRODUCER_EPOCH', 'PRODUCER_FENCED', 'INVALID_TXN_STATE'])
 
 /**
- * What a client makes of it counts: to come again in a moment, also when a disk is full, for somebody will see to that; to look
- * for the group elsewhere; or to give up, since what is too large for the log now will be so then.
+ * Maps a write error by what the client should do. COORDINATOR_NOT_AVAILABLE makes it retry, which also suits a full
+ * disk, since an operator will fix that. NOT_COORDINATOR makes it find the new coordinator. UNKNOWN_SERVER_ERROR makes
+ * it give up, because a write that is too large will stay so.
  */
 function forClient(error: KafkaErrorName): KafkaErrorName {
   if (fencing.has(error)) return error

@@ -1,6 +1,6 @@
 /**
- * Subscriptions and assignments as members of the classic protocol send them. Each version begins like the one before it, and a version
- * above those known here is read like the newest.
+ * The formats of subscriptions and assignments in the classic consumer protocol. Each version extends the previous one,
+ * and an unknown higher version is read like the newest known one.
  */
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
@@ -9,21 +9,25 @@ import { WireWriter } from '../../../wire/writer.ts'
 import type { AssignedTopic } from '../model/assignment.ts'
 
 export interface ClassicSubscription {
-  /** Sorted, each once. */
+  /** Sorted, without duplicates. */
   readonly topicNames: readonly string[]
-  /** What the member keeps while it joins. An eager member has given up everything, and version 0 has only eager members. */
+  /**
+   * The partitions that the member keeps while it rejoins. An eager member has revoked all of them, and version 0 has
+   * only eager members.
+   */
   readonly owned: readonly AssignedTopic[]
-  /** In which it was last assigned partitions; -1 if it does not say. */
+  /** The generation in which the member was last assigned partitions, or -1 if the subscription does not say. */
   readonly generation: number
   readonly rackId: string | null
 }
 
-/** Null for another format. */
+/** Returns null if the bytes are not in the consumer protocol's format. */
 export function readSubscription(bytes: Buffer): ClassicSubscription | null {
   return read(bytes, (from, version) => {
     const topicNames = [...new Set(list(from, () => text(from)))].sort()
     from.skip(Math.max(from.length32(), 0))
-    // Assignors of kafkajs put a version of their own before the fields of version 0.
+    // Check the remaining length too, because kafkajs assignors put their own version number before the fields of
+    // version 0.
     const has = (since: number) => version >= since && from.remaining > 0
     const owned = has(1) ? topicsIn(from) : []
     const generation = has(2) ? from.int32() : -1
@@ -31,13 +35,16 @@ export function readSubscription(bytes: Buffer): ClassicSubscription | null {
   })
 }
 
-/** Null for another format. A member that the leader left out has no bytes. */
+/**
+ * Returns null if the bytes are not in the consumer protocol's format. A member that the leader left out has an empty
+ * buffer.
+ */
 export function readAssignment(bytes: Buffer): { topics: readonly AssignedTopic[]; hasUserData: boolean } | null {
   if (bytes.length === 0) return { topics: [], hasUserData: false }
   return read(bytes, from => ({ topics: topicsIn(from), hasUserData: from.remaining > 0 && from.length32() > 0 }))
 }
 
-/** In version 0, without user data. */
+/** Encodes version 0, without user data. */
 export function encodeSubscription(topicNames: ReadonlySet<string>): Buffer {
   const to = new WireWriter()
   to.int16(0)

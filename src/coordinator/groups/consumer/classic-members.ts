@@ -1,9 +1,10 @@
 /**
- * Members of the classic protocol in a consumer group. No member leads, and a member's generation is its member epoch.
+ * Supports members that use the classic protocol in a KIP-848 consumer group. There is no leader, and a member's
+ * generation is its member epoch.
  *
- *     Heartbeat   renews the session, and says REBALANCE_IN_PROGRESS when the member has a step to make towards its target
- *     JoinGroup   makes that step: it is the core's heartbeat, with the partitions that the subscription says the member still owns
- *     SyncGroup   reads the result
+ *     Heartbeat   renews the session, and returns REBALANCE_IN_PROGRESS when the member must reconcile towards its target
+ *     JoinGroup   reconciles: it acts as the core's heartbeat, with the partitions that the subscription lists as still owned
+ *     SyncGroup   returns the resulting assignment
  */
 
 import type { ConsumerGroupConfig } from '../../../config/group-configs.ts'
@@ -76,7 +77,7 @@ export class ClassicConsumers implements ClassicMembers {
       if (!subscription || assignment === null)
         return 'a subscription or an assignment is not in the format of consumers'
       if (assignment.hasUserData) return 'its assignor puts user data into the assignments, which would be lost'
-      // A new member owns nothing and may not know its id. It joins again.
+      // A new member owns nothing and may not know its id, so it is not inherited. It will rejoin.
       if (!member.isNew) heirs.push({ member, subscription, assignment, held: new Map<string, Map<number, number>>() })
     }
 
@@ -87,7 +88,8 @@ export class ClassicConsumers implements ClassicMembers {
         if (!has(taken, key, index)) for (const into of [taken, held]) hold(into, key, index, epoch)
     }
     for (const { held, assignment } of heirs) claim(held, assignment.topics)
-    // During a rebalance a cooperative member keeps partitions that are in no assignment. A static one that missed generations has old claims.
+    // During a rebalance, a cooperative member owns partitions that are in no assignment. The newest generation wins,
+    // because a static member that missed generations has outdated claims.
     const newestFirst = heirs.toSorted((a, b) => b.subscription.generation - a.subscription.generation)
     for (const { held, subscription } of newestFirst) claim(held, subscription.owned)
     const members = heirs.map(({ member, subscription, held }) => ({
@@ -126,7 +128,8 @@ export class ClassicConsumers implements ClassicMembers {
       step.respond(request, { ...response, error: 'MEMBER_ID_REQUIRED' })
       return
     }
-    // The ids that were given out are not kept. An unknown one that owns partitions is that of a removed member, which must drop them.
+    // Issued member ids are not remembered, so an unknown id may be new. But if it owns partitions, it belongs to a
+    // removed member, which must drop them.
     const mayBeNew = instanceId === null && !group.members.has(memberId) && subscription.owned.every(isEmpty)
     const known = asked.memberId === '' || mayBeNew ? null : this.#find(asked)
     if (known !== null && isRefused(known)) {
@@ -152,7 +155,10 @@ export class ClassicConsumers implements ClassicMembers {
     })
   }
 
-  /** What a member has is its own until it joins again, so it gets that even if its target has changed since. */
+  /**
+   * Returns the member's current assignment even if its target has changed since, because it owns those partitions
+   * until it rejoins.
+   */
   sync(step: Step, request: Pending<SyncAnswer>, asked: SyncRequest): void {
     const group = this.#group()
     const member = this.#findInGeneration(asked)
@@ -199,7 +205,7 @@ export class ClassicConsumers implements ClassicMembers {
     return { state: group.state === 'Stable' ? 'Stable' : 'PreparingRebalance', protocol, members }
   }
 
-  /** The preferred assignor of the first classic member; null if there is no such member. */
+  /** The preferred assignor of the first classic member, or null if there is no classic member. */
   #firstProtocol(): string | null {
     for (const { details } of this.#group().members.values())
       if (details.classic) return details.classic.protocols[0]?.name ?? ''
@@ -219,7 +225,7 @@ export class ClassicConsumers implements ClassicMembers {
     return isRefused(member) || member.current.epoch === asked.generation ? member : refusal('ILLEGAL_GENERATION')
   }
 
-  /** By topic id, and only those that exist. */
+  /** Converts topic names to topic ids, and drops topics and partitions that do not exist. */
   #partitions(topics: readonly AssignedTopic[]): Assignment {
     return assignmentOf(
       topics.flatMap(({ topic, partitions }) => {

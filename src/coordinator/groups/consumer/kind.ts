@@ -1,4 +1,4 @@
-/** Consumer groups as the coordinator knows them. */
+/** Registers KIP-848 consumer groups as a group type with the coordinator. */
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { GroupKind } from '../model/membership.ts'
 import { type ConsumerGroup, newConsumerGroup } from './protocol.ts'

@@ -4,14 +4,17 @@ import type { GroupProtocol } from '../model/requests.ts'
 
 export interface ConsumerDetails extends MemberDetails {
   readonly rackId: string | null
-  /** Sorted, each once. */
+  /** Sorted, without duplicates. */
   readonly topicNames: readonly string[]
-  /** Never empty. */
+  /** The subscribed regular expression, or null. Never an empty string. */
   readonly pattern: string | null
-  /** Whose rights limit what the pattern matches. It is not stored: null without a pattern, and from a load until a heartbeat. */
+  /**
+   * The principal whose ACLs limit which topics the pattern matches. Null without a pattern. It is not stored, so it is
+   * also null from a load until the next heartbeat.
+   */
   readonly principal: string | null
   readonly assignor: string | null
-  /** Of a member that uses the classic protocol. */
+  /** Set for a member that uses the classic protocol. */
   readonly classic: { readonly sessionTimeoutMs: number; readonly protocols: readonly GroupProtocol[] } | null
 }
 

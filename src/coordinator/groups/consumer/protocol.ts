@@ -1,4 +1,7 @@
-/** What makes a group by heartbeats a consumer group (KIP-848): it assigns the partitions of topics, each to one member at a time. */
+/**
+ * The consumer group protocol (KIP-848) on top of `HeartbeatGroup`. It assigns the partitions of topics, each to one
+ * member at a time.
+ */
 import type { TopicId } from '../../../base/ids.ts'
 import type { ConsumerAssignorName, ConsumerGroupConfig } from '../../../config/group-configs.ts'
 import type { Moment } from '../../../engine/api/deadline.ts'
@@ -30,7 +33,10 @@ export function newConsumerGroup(groupId: string, parts: ConsumerParts): Consume
 
 const assignors: Readonly<Record<ConsumerAssignorName, Assignor>> = { uniform: uniformAssignor, range: rangeAssignor }
 
-/** A larger match is not stored, since the log may refuse it. It costs the group a rebalance after a load. */
+/**
+ * A pattern's list of matched topics is not stored if it is larger than this, because the log may refuse it. The group
+ * then rebalances after a load.
+ */
 const patternRecordBytesMax = 512 * 1024
 
 export class ConsumerProtocol implements Protocol<ConsumerDetails> {
@@ -57,7 +63,8 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
 
   needsAssignment(former: ConsumerDetails, next: ConsumerDetails): boolean {
     if (former.pattern !== next.pattern || former.assignor !== next.assignor) return true
-    // Another principal may have other rights. After a load there is none, and `Subscriptions.refresh` finds any difference.
+    // Another principal may have other ACLs. After a load the principal is null, and `Subscriptions.refresh` detects
+    // any difference.
     if (former.principal !== null && former.principal !== next.principal) return true
     return !isSameList(former.topicNames, next.topicNames)
   }
@@ -71,7 +78,10 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
     return this.subscriptions.hash()
   }
 
-  /** The assignor that most members ask for; of equal ones, and where none is asked for, the broker's first. */
+  /**
+   * The assignor that most members request. On a tie, or if none is requested, the one that comes first in the broker's
+   * list.
+   */
   assignorOf({ members }: GroupView<ConsumerDetails>): ConsumerAssignorName {
     const votes = Map.groupBy(members.values(), ({ details }) => details.assignor)
     const votesFor = (name: string) => votes.get(name)?.length ?? 0
@@ -117,7 +127,7 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
     return this.subscriptions.has(topic)
   }
 
-  /** Without the topics that are gone. */
+  /** Adds topic names to an assignment, and leaves out deleted topics. */
   named(assignment: Assignment | HeldAssignment) {
     return topicPartitionsOf(assignment).flatMap(({ topicId, partitions }) => {
       const topicName = this.#parts.topics.topicById(topicId)?.name

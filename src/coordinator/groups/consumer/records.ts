@@ -29,7 +29,7 @@ import type { KindRecord } from '../model/group-record.ts'
 import { decodeRecordPart } from '../model/offsets-format.ts'
 import type { ConsumerDetails } from './member.ts'
 
-/** The topics that a pattern matched for any of the members that have it. */
+/** The topics that a pattern matched for any of the members that subscribe with it. */
 export interface PatternRecord {
   readonly of: 'pattern'
   readonly pattern: string
@@ -47,7 +47,7 @@ const heldPartitions = array(
 )
 
 export const consumerTables = {
-  // Kafka's own hashes have 64 bits. One that is read inexactly only raises the group epoch.
+  // Kafka's own hashes have 64 bits. Reading one inexactly is harmless: it only bumps the group epoch.
   epoch: recordTable(3, 'ConsumerGroupMetadata', groupKey, {
     epoch: int32,
     metadataHash: tagged(0, 0, int64Saturating, 0),
@@ -85,7 +85,7 @@ export const consumerTables = {
   ),
 } as const
 
-/** By their numbers in a record. */
+/** Indexed by the state's number in a record. */
 const memberStates: readonly MemberState[] = ['stable', 'unrevoked', 'unreleased']
 
 export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): KindRecord {
@@ -121,14 +121,15 @@ export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): K
     }
     case 'pattern': {
       const { value } = record
-      // Kafka's version is an offset of its metadata log, and it matches the pattern again if that is behind.
+      // In Kafka, `version` is an offset of the metadata log, and an outdated one makes Kafka resolve the pattern
+      // again.
       const body = value && { topics: value.topics, version: 0, timestamp: value.timestampMs }
       return encodeRecord(pattern, { groupId, regularExpression: record.pattern }, body)
     }
   }
 }
 
-/** Throws a `ProtocolError`. */
+/** Throws a `ProtocolError` if the record is malformed or of another type. */
 export function decodeConsumerRecord({ type, key, value }: KindRecord & { readonly value: Buffer }): ConsumerRecord {
   const { epoch, member, targetEpoch, target, current, pattern } = consumerTables
   const memberId = () => decodeRecordPart(member.key, 0, key).memberId
@@ -156,7 +157,8 @@ export function decodeConsumerRecord({ type, key, value }: KindRecord & { readon
       const progress = {
         epoch: body.memberEpoch,
         previousEpoch: body.previousMemberEpoch,
-        // A state of a later release: this one makes the member's next heartbeat reconcile it.
+        // An unknown state from a later release is read as `unreleased`, which makes the member's next heartbeat
+        // reconcile it.
         state: memberStates[body.state] ?? 'unreleased',
         assigned: heldOf(body.assignedPartitions, body.memberEpoch),
         revoking: heldOf(body.partitionsPendingRevocation, body.memberEpoch),
@@ -173,7 +175,7 @@ export function decodeConsumerRecord({ type, key, value }: KindRecord & { readon
   }
 }
 
-/** As records and responses list them. */
+/** Converts an assignment to the list form that records and responses use. */
 export function topicPartitionsOf(assignment: Iterable<readonly [string, Parameters<typeof indexesOf>[0]]>) {
   return Array.from(assignment, ([key, indexes]) => ({ topicId: key as TopicId, partitions: indexesOf(indexes) }))
 }

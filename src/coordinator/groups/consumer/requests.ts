@@ -1,4 +1,4 @@
-/** ConsumerGroupHeartbeat and ConsumerGroupDescribe in the terms of the group's core. */
+/** Translates ConsumerGroupHeartbeat and ConsumerGroupDescribe to calls of the group's core. */
 import type { ConsumerGroupConfig } from '../../../config/group-configs.ts'
 import { type ConsumerGroupDescribeResponse, memberTypes } from '../../../wire/messages/consumer-group-describe.ts'
 import type {
@@ -20,7 +20,7 @@ export interface Sender {
   readonly mayDescribe: (topic: string) => boolean
 }
 
-/** What is wrong with a heartbeat whatever the state of its group is. */
+/** Validates a heartbeat independently of the group's state. Returns null if it is valid. */
 export function heartbeatRefusal(request: ConsumerGroupHeartbeatRequest, config: ConsumerGroupConfig): Refused | null {
   const problem = problemOf(request)
   if (problem !== null) return refusal('INVALID_REQUEST', problem)

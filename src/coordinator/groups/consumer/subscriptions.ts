@@ -15,7 +15,7 @@ export interface TopicFacts {
 }
 
 export interface Topics {
-  /** The same array for as long as no topic comes, grows or goes. */
+  /** Returns the same array until a topic is created, gains partitions or is deleted. */
   topics(): readonly TopicFacts[]
   topicByName(name: string): TopicFacts | undefined
   topicById(id: TopicId): TopicFacts | undefined
@@ -24,7 +24,7 @@ export interface Topics {
 interface Match {
   readonly pattern: string
   members: number
-  /** Those of `candidates` that the principal may describe. */
+  /** The topics in `candidates` that the principal may describe. */
   topics: ReadonlySet<string>
   /** The names in `list` that match the pattern. */
   candidates: readonly string[]
@@ -32,14 +32,17 @@ interface Match {
   checkedAtMs: number
 }
 
-/** A change of ACLs reaches a pattern with the first heartbeat after this time. */
+/** An ACL change affects a pattern's matches at the first heartbeat after this interval. */
 const rightsCheckMs = 10_000
 
 export class Subscriptions {
-  /** What the log says that each pattern matches. A member has that from a load until its first heartbeat. */
+  /**
+   * The topics that each pattern matches, as stored in the log. After a load, a member uses these until its first
+   * heartbeat.
+   */
   readonly stored = new Map<string, ReadonlySet<string>>()
   readonly #topics: Topics
-  /** How many members name each topic. */
+  /** The number of members that subscribe to each topic by name. */
   readonly #named = new Map<string, number>()
   readonly #matches = new Map<string, Match>()
   #hashed: { readonly list: readonly TopicFacts[]; readonly hash: number } | null = null
@@ -48,7 +51,7 @@ export class Subscriptions {
     this.#topics = topics
   }
 
-  /** `by` is 1 for details that a member gets, -1 for those that it had. */
+  /** Updates the subscription counts. `by` is 1 for a member's new details and -1 for its former details. */
   count(details: ConsumerDetails, by: 1 | -1): void {
     const sizeBefore = this.#named.size + this.#matches.size
     for (const name of details.topicNames) {
@@ -65,7 +68,7 @@ export class Subscriptions {
     if (this.#named.size + this.#matches.size !== sizeBefore) this.#hashed = null
   }
 
-  /** Brings a member's pattern up to date. True if it matches other topics now. */
+  /** Evaluates a member's pattern again if needed. Returns true if the set of matched topics changed. */
   refresh(details: ConsumerDetails, nowMs: number, mayDescribe: (topic: string) => boolean): boolean {
     const match = this.#matchOf(details)
     const list = this.#topics.topics()
@@ -98,7 +101,7 @@ export class Subscriptions {
     return [...names].sort().flatMap(name => this.#topics.topicByName(name) ?? [])
   }
 
-  /** Changes when a subscribed topic comes, grows, goes or is made again. */
+  /** A hash that changes when a subscribed topic is created, gains partitions, is deleted or is recreated. */
   hash(): number {
     const list = this.#topics.topics()
     if (this.#hashed?.list !== list) {
@@ -109,7 +112,10 @@ export class Subscriptions {
     return this.#hashed.hash
   }
 
-  /** Makes `stored` what the patterns match now, and returns the changes; null for a pattern that no member has any more. */
+  /**
+   * Updates `stored` to the current matches and returns the changes. A pattern that no member uses any more maps to
+   * null.
+   */
   takeChanges(): Map<string, ReadonlySet<string> | null> {
     const changes = new Map<string, ReadonlySet<string> | null>()
     const byPattern = Map.groupBy(this.#matches.values(), ({ pattern }) => pattern)

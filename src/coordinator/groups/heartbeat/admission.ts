@@ -1,4 +1,7 @@
-/** Whether a heartbeat, a commit or a fetch of offsets comes from a member in good standing. Nothing here changes anything. */
+/**
+ * Validates that a heartbeat, offset commit or offset fetch comes from a current member. No function here changes
+ * state.
+ */
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { type Refused, refusal } from '../model/membership.ts'
 import type { CommitRequest, FetchOffsetsRequest } from '../model/requests.ts'
@@ -8,7 +11,7 @@ import type { LiveMember, Roster } from './roster.ts'
 
 type Sender = Pick<Heartbeat<unknown, unknown>, 'memberId' | 'instanceId' | 'epoch' | 'owned' | 'isClassic'>
 
-/** The member that a heartbeat other than a join names. */
+/** Finds the member that a heartbeat names. Not used for joins. */
 export function findMember<D extends MemberDetails>(roster: Roster<D>, sender: Sender): LiveMember<D> | Refused {
   const { memberId, instanceId } = sender
   if (instanceId === null) {
@@ -20,7 +23,10 @@ export function findMember<D extends MemberDetails>(roster: Roster<D>, sender: S
   return refusal('FENCED_INSTANCE_ID', `Instance id ${instanceId} belongs to member ${member.memberId} now.`)
 }
 
-/** The previous epoch comes from a member whose response was lost. It is fine unless the member has something that is not its own. */
+/**
+ * Checks the member epoch. A member whose response was lost sends its previous epoch, which is accepted unless the
+ * member claims a partition that it does not hold.
+ */
 export function epochRefusal(current: Progress, { epoch, owned }: Sender, revokes: boolean): Refused | null {
   if (epoch === current.epoch) return null
   const isOwn = ([key, index]: readonly [string, number]) =>
@@ -34,7 +40,8 @@ export function epochRefusal(current: Progress, { epoch, owned }: Sender, revoke
 export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: Sender, sizeMax: number) {
   const { memberId, instanceId } = sender
   const holder = instanceId === null ? undefined : roster.statics.get(instanceId)
-  // In the classic protocol a static member does not say that it stops, and the newest one with an instance id is right.
+  // In the classic protocol a static member does not announce that it stops, so the newest member with an instance id
+  // wins.
   const isReleased = holder?.current.epoch === staticLeaveEpoch || holder?.details.classic || sender.isClassic
   if (holder !== undefined && holder.memberId !== memberId && !isReleased) {
     const message = `Instance id ${instanceId} is still in use by member ${holder.memberId}, which must leave the group first.`
@@ -44,7 +51,10 @@ export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: 
   return refusal('GROUP_MAX_SIZE_REACHED', `The group has reached its maximum of ${sizeMax} members.`)
 }
 
-/** An older epoch may commit the partitions that the member has had since then (KIP-1251), so a rebalance fails no commit. */
+/**
+ * A commit with an older epoch is accepted for partitions that the member has held since that epoch (KIP-1251), so a
+ * rebalance fails no commit.
+ */
 export function commitError<D extends MemberDetails>(
   { members, statics }: Roster<D>,
   protocol: Protocol<D>,
@@ -72,8 +82,8 @@ export function commitError<D extends MemberDetails>(
 }
 
 /**
- * Unlike Kafka, this accepts a member's older epochs. Reading harms nothing, and some clients take the error for "no offset" and skip
- * records.
+ * Unlike Kafka, this accepts a member's older epochs. A read is harmless, and some clients treat the error as "no
+ * offset" and skip records.
  */
 export function fetchError<D extends MemberDetails>(
   { members }: Roster<D>,

@@ -24,7 +24,9 @@ export function isSame(a: Either, b: Either): boolean {
   return [...eachPartition(a)].every(([key, index]) => has(b, key, index))
 }
 
-/** From the lists of a request or a record, in which a key may be repeated or have nothing. */
+/**
+ * Builds an assignment from the lists in a request or a record, in which a key may be repeated or have no partitions.
+ */
 export function assignmentOf(lists: Iterable<readonly [key: string, indexes: Iterable<number>]>): Assignment {
   const assignment = new Map<string, Set<number>>()
   for (const [key, indexes] of lists)
@@ -36,7 +38,7 @@ export function hold(held: Map<string, Map<number, number>>, key: string, index:
   held.set(key, (held.get(key) ?? new Map<number, number>()).set(index, epoch))
 }
 
-/** In rising order. */
+/** The partition indexes in ascending order. */
 export function indexesOf(indexes: ReadonlySet<number> | ReadonlyMap<number, number>): number[] {
   return [...indexes.keys()].sort((a, b) => a - b)
 }

@@ -3,8 +3,8 @@
  *
  *     members or topics change → the group epoch rises → the assignor computes targets → each member is reconciled with its target
  *
- * Members move only in their own heartbeats. Heartbeats that need new targets while a write is under way wait for its end and then
- * share one run of the assignor.
+ * A member's assignment changes only in its own heartbeats. Heartbeats that need new targets while a write is in flight
+ * wait for that write and then share one run of the assignor.
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { Farewell } from '../../../engine/api/events.ts'
@@ -29,9 +29,9 @@ import { reconcile } from './reconcile.ts'
 import { type LiveMember, Roster, unassigned } from './roster.ts'
 import { Writer } from './writer.ts'
 
-/** The heartbeat interval of a member that waits for a target or a partition, or for which others wait. */
+/** The heartbeat interval of a member that waits for a target or a partition, or that other members wait for. */
 export const waitingIntervalMs = 200
-/** Well below the size of a batch, since a record that the log refuses would hold up the whole group. */
+/** Well below the maximum batch size, because a record that the log refuses would block the whole group. */
 const memberRecordBytesMax = 512 * 1024
 /** Timeouts are checked at most this often: a check visits every member. */
 const timeoutCheckMs = 100
@@ -51,10 +51,13 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   readonly #roster: Roster<D>
   /** Heartbeats that wait for the next run of the assignor. */
   readonly #undecided = new Map<LiveMember<D>, Asked<D>>()
-  /** No timeout ends before this; a lower bound, so that a heartbeat need not search. */
+  /**
+   * A lower bound on the earliest member timeout. It need not be exact, so a heartbeat does not have to scan the
+   * members.
+   */
   #timeoutsCheckMs = Number.POSITIVE_INFINITY
   #assignedAtMs = Number.NEGATIVE_INFINITY
-  /** The targets come from a load, which may have found parts of several runs. */
+  /** Whether the targets were loaded from the log, in which case they may mix the results of several assignor runs. */
   #hasLoadedTargets = false
 
   constructor(groupId: string, protocol: P) {
@@ -134,12 +137,18 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     this.#writer.flush(step)
   }
 
-  /** Raises the group epoch for a reason of the kind's own. Outside `heartbeat` and its callbacks, `flush` must follow. */
+  /**
+   * Raises the group epoch for a reason specific to the group kind. Outside `heartbeat` and its callbacks, the caller
+   * must then call `flush`.
+   */
   raiseEpoch(): void {
     this.#roster.raiseEpoch()
   }
 
-  /** Writes a record of the kind's own together with the group's next changes. It is rewritten and deleted with the group. */
+  /**
+   * Writes a record specific to the group kind together with the group's next changes. The record is rewritten and
+   * deleted with the group.
+   */
   store(record: KindRecord): void {
     this.#writer.change({ place: 'own', record }, null)
   }
@@ -148,7 +157,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     this.#writer.flush(step)
   }
 
-  /** Begins a new group with members that are in `epoch`. They are written with the next change. False if one is too large. */
+  /**
+   * Initializes a new group with existing members at `epoch`. They are written with the next change. Returns false if a
+   * member's record is too large.
+   */
   inherit(step: Step, epoch: number, members: readonly Member<D>[]): boolean {
     const roster = this.#roster
     if (members.some(each => roster.measure(each.memberId, each.instanceId, each.details) > memberRecordBytesMax))
@@ -164,7 +176,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     return findMember(this.#roster, { memberId, instanceId, epoch: leaveEpoch, owned: null })
   }
 
-  /** A sign of life that does not say what the member owns, and so cannot move it. True if a `heartbeat` is due that can. */
+  /**
+   * Renews a member's session for a request that does not list the partitions it owns, and so cannot advance its
+   * reconciliation. Returns true if a `heartbeat` call is due to advance it.
+   */
   keepAlive(step: Step, memberId: string): boolean {
     const member = this.#live(memberId)
     this.#renewSession(step, member)
@@ -178,10 +193,13 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     return current.state === 'unreleased' && [...eachPartition(target)].every(isAvailable)
   }
 
-  /** The member is removed unless this is called with another request within its rebalance timeout. */
+  /**
+   * Sets the request that the member must send next. The member is removed unless this is called with a different
+   * `request` within its rebalance timeout.
+   */
   expect({ at }: Step, memberId: string, request: 'join' | 'sync' | null): void {
     const member = this.#live(memberId)
-    // Every heartbeat repeats the call to join, which gives the member no more time.
+    // Every heartbeat tells the member to rejoin again, which must not extend its deadline.
     if (request === 'join' && member.expected?.request === 'join') return
     member.expected = request && { request, endMs: at.monotonicMs + member.details.rebalanceTimeoutMs }
     this.#timeoutsCheckMs = Math.min(this.#timeoutsCheckMs, nextTimeoutMs(member))
@@ -221,7 +239,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     this.#writer.apply(record)
   }
 
-  /** Sessions begin anew: the members could not reach a coordinator meanwhile. */
+  /** Restarts all session timeouts, because members could not reach a coordinator before the load finished. */
   loaded(step: Step): void {
     const roster = this.#roster
     roster.load(this.#writer.records().flatMap(record => this.#decode(record) ?? []))
@@ -238,7 +256,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     return this.#writer.records()
   }
 
-  /** Only called while nothing is being written. The epochs are last, so that what is left of a group has them. */
+  /**
+   * Called only while no write is in flight. The epoch records are deleted last, so a partly deleted group still has
+   * them.
+   */
   tombstones(): readonly KindRecord[] {
     return this.records()
       .map(record => ({ ...record, value: null }))
@@ -283,7 +304,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     return this.hasMembers && this.protocol.isSubscribed(topic)
   }
 
-  /** As in a classic group, the retention begins anew when the last member goes. */
+  /** As in a classic group, offset retention restarts when the last member leaves. */
   retainedSinceMs(commitMs: number): number {
     return this.hasMembers ? commitMs : Math.max(commitMs, this.#roster.targetMs)
   }

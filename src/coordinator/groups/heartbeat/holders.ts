@@ -1,19 +1,23 @@
 /**
- * Which members hold each partition. A member that has given one up still counts until that is durable. So no two records of members
- * that a load can find, of whichever writes and parts of writes, have the same partition.
+ * Tracks which members hold each partition. A member that has released a partition still counts as its holder until the
+ * release is durable. So a load never finds the same partition in the records of two members, whichever writes or
+ * partial writes survived.
  */
 import { eachPartition, has } from './assignment.ts'
 import type { Progress } from './protocol.ts'
 
 export class Holders<M> {
-  /** A member is listed once for each time that it has taken the partition and the release is not durable. */
+  /** A member is listed once for each time that it acquired the partition without a durable release. */
   readonly #holders = new Map<string, Map<number, M[]>>()
 
   of(key: string, index: number): readonly M[] {
     return this.#holders.get(key)?.get(index) ?? []
   }
 
-  /** Adds what the member has gained. Returns what frees the partitions that it has lost, to be called when that is durable. */
+  /**
+   * Records the partitions that the member gained. Returns a function that frees the partitions it lost, to be called
+   * once the change is durable, or null if it lost none.
+   */
   move(member: M, from: Progress, to: Progress): (() => void) | null {
     for (const [key, index] of difference(to, from)) {
       const byIndex = this.#holders.get(key) ?? new Map<number, M[]>()

@@ -1,6 +1,6 @@
 /**
- * What consumer, share and streams groups each give to the core that they share (`group.ts`), and what they get from it. `D` is what a
- * kind knows of a member besides its ids, epochs and assignments: mostly its subscription.
+ * The interface between the shared core (`group.ts`) and each of consumer, share and streams groups. `D` holds a kind's
+ * data about a member other than its ids, epochs and assignments, mainly its subscription.
  */
 import type { Moment } from '../../../engine/api/deadline.ts'
 import type { KindRecord } from '../model/group-record.ts'
@@ -8,7 +8,7 @@ import type { ClassicMembers, Membership } from '../model/membership.ts'
 import type { DescribedGroup, OffsetToCommit } from '../model/requests.ts'
 import type { Assignment, HeldAssignment } from './assignment.ts'
 
-/** Member epochs with a meaning of their own. A static member that leaves with `staticLeaveEpoch` keeps its assignment. */
+/** Member epochs with special meanings. A static member that leaves with `staticLeaveEpoch` keeps its assignment. */
 export const joinEpoch = 0
 export const leaveEpoch = -1
 export const staticLeaveEpoch = -2
@@ -18,17 +18,20 @@ export interface MemberDetails {
   readonly clientHost: string
   /** How long the member may take to give up partitions. Unused where nothing is revoked. */
   readonly rebalanceTimeoutMs: number
-  /** Of a member that uses the classic protocol, which chooses its own session timeout. */
+  /** Set for a member that uses the classic protocol, which chooses its own session timeout. */
   readonly classic?: { readonly sessionTimeoutMs: number } | null
 }
 
-/** `unrevoked`: it has yet to confirm giving up `revoking`. `unreleased`: it waits for partitions that others hold. */
+/**
+ * `unrevoked`: the member has not yet confirmed giving up `revoking`. `unreleased`: it waits for partitions that other
+ * members hold.
+ */
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased'
 
 /** How far a member has come towards its target. */
 export interface Progress {
   readonly epoch: number
-  /** The epoch that the member knew when it was given `epoch`; it comes again if the response is lost. */
+  /** The member's epoch before it was given `epoch`. The member sends it again if the response is lost. */
   readonly previousEpoch: number
   readonly state: MemberState
   readonly assigned: HeldAssignment
@@ -60,10 +63,10 @@ export interface HeartbeatSettings {
   readonly sizeMax: number
 }
 
-/** One object for each group. */
+/** The behaviour specific to a group kind. Each group has its own instance. */
 export interface Protocol<D extends MemberDetails> {
   readonly type: Membership['type']
-  /** The memory that it holds besides the members, for the node's bound on groups. */
+  /** The memory that this object holds besides the members. It counts towards the node's memory limit for groups. */
   readonly keptBytes?: number
   /** Read for every heartbeat. */
   settings(): HeartbeatSettings
@@ -71,50 +74,55 @@ export interface Protocol<D extends MemberDetails> {
 
   /** Whether this change of a member raises the group epoch. */
   needsAssignment(former: D, next: D): boolean
-  /** A member came (`former` is null), changed or went (`next` is null); also during a load. */
+  /** Called when a member is added (`former` is null), changed or removed (`next` is null), also during a load. */
   onMember?(former: D | null, next: D | null): void
   /**
-   * A safe integer that stands for the assignor's input besides the members, such as topics and their partition counts. The group epoch
-   * rises when it changes. Read for every heartbeat, so it should be cached.
+   * A hash, as a safe integer, of the assignor's input other than the members, such as topics and their partition
+   * counts. The group epoch rises when it changes. Read for every heartbeat, so it should be cached.
    */
   inputHash(group: GroupView<D>): number
-  /** False holds the next run back; the members that wait ask again soon. */
+  /** Returning false postpones the next assignor run. Waiting members send another heartbeat soon. */
   mayAssign?(group: GroupView<D>, at: Moment): boolean
   /**
-   * The targets by member id; a member that is left out gets nothing. It is also run once after each load, when the former targets may
-   * overlap or have gaps. Given its own result and the same input, it should return that again.
+   * Computes the targets by member id; an omitted member gets no partitions. Also runs once after each load, when the
+   * former targets may overlap or have gaps. It should be stable: given its own result and the same input, it returns
+   * the same result.
    */
   assign(
     group: GroupView<D>,
     at: Moment,
   ): { readonly assignor: string; readonly targets: ReadonlyMap<string, Assignment> }
-  /** The part of its target that a member still subscribes to; the next run of the assignor may be some time away. */
+  /**
+   * The part of a member's target that the member still subscribes to. Needed because the next assignor run may be
+   * delayed.
+   */
   wanted?(details: D, target: Assignment): Assignment
   /**
-   * Whether `member` may be given a partition now. `holders` lists the other members that have one or are still giving it up. Null in
-   * place of the function: nothing is revoked, and a member has its target at once.
+   * Whether `member` may be given a partition now. `holders` lists the other members that hold a partition or are still
+   * giving it up. If this field is null, partitions are never revoked, and a member gets its target immediately.
    */
   readonly isFree:
     | ((member: Member<D>, key: string, index: number, holders: (key: string, index: number) => Member<D>[]) => boolean)
     | null
 
-  /** Throws a `ProtocolError` where something is too long for its field. */
+  /** Throws a `ProtocolError` if a value is too long for its field. */
   encode(record: CoreRecord<D>): KindRecord
   /**
-   * Called during a load for the newest record of each key, never for a tombstone. Null for a record of the kind's own
-   * (`HeartbeatGroup.store`), which it takes over here. A record for which it throws a `ProtocolError` is skipped.
+   * Called during a load for the newest record of each key, never for a tombstone. For a record specific to the group
+   * kind (`HeartbeatGroup.store`), applies the record and returns null. If this throws a `ProtocolError`, the record is
+   * skipped.
    */
   decode(record: KindRecord & { readonly value: Buffer }): CoreRecord<D> | null
 
   /** The key under which the partition of a committed offset is assigned; null if there is none. */
   keyOfOffset(offset: OffsetToCommit): string | null
   isSubscribed(topic: string): boolean
-  /** False gives a group with members the state NotReady. */
+  /** If this returns false, a group with members is in the state NotReady. */
   isReady?(group: GroupView<D>): boolean
   view(group: GroupView<D>): Pick<DescribedGroup, 'protocol' | 'members'>
 }
 
-/** The five records that each of the kinds has in a format of its own. A null value is a tombstone. */
+/** The five record types that every group kind stores, each kind in its own format. A null value is a tombstone. */
 export type CoreRecord<D> =
   | { readonly of: 'epoch'; readonly value: { readonly epoch: number; readonly inputHash: number } | null }
   | { readonly of: 'targetEpoch'; readonly value: { readonly epoch: number; readonly timestampMs: number } | null }
@@ -132,26 +140,32 @@ export interface Heartbeat<D, R> {
   readonly memberId: string
   readonly epoch: number
   readonly instanceId: string | null
-  /** What the member says it has; null: the same as before. */
+  /** The partitions that the member reports as owned. Null if they are unchanged. */
   readonly owned: Assignment | null
-  /** It has all fields, as after an error: the assignment is sent again. */
+  /** Whether the request has all fields set, as after an error. The assignment is then sent again. */
   readonly isFull: boolean
-  /** It stands for a JoinGroup request. */
+  /** Whether this heartbeat represents a classic JoinGroup request. */
   readonly isClassic?: boolean
-  /** `former` is null for a new member. Returns `former` itself if nothing has changed. It must change nothing. */
+  /**
+   * Returns the member's new details, or `former` itself if nothing has changed. `former` is null for a new member.
+   * Must have no side effects.
+   */
   details(former: D | null): D
-  /** The heartbeat is valid, and the member is in the group with its new details. The assignor has not run yet. */
+  /**
+   * Called once the heartbeat is accepted and the member is in the group with its new details, before the assignor
+   * runs.
+   */
   accepted?(member: Member<D>): void
-  /** Builds the response, which is sent once what it says is durable. */
+  /** Builds the response, which is sent once the state that it reports is durable. */
   response(outcome: Outcome<D>): R
 }
 
 export interface Outcome<D> {
-  /** Null when it has left. */
+  /** Null if the member has left. */
   readonly member: Member<D> | null
   readonly epoch: number
-  /** Short while the member waits for something. */
+  /** Shortened while the member is not yet reconciled or waits for a new target. */
   readonly heartbeatIntervalMs: number
-  /** Null: the member knows it. */
+  /** Null if the member already knows its assignment. */
   readonly assignment: HeldAssignment | null
 }

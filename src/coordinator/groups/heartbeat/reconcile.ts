@@ -1,6 +1,7 @@
 /**
- * One member's next step towards its target (KIP-848). First it gives up what it is not to have, in its old epoch. When it has confirmed
- * that, it gets the target epoch and those of its new partitions that are free, and the others as they become so.
+ * Computes one member's next step towards its target assignment (KIP-848). First the member revokes, in its old epoch,
+ * the partitions that are not in its target. After it confirms that, it gets the target epoch and the new partitions
+ * that are free. It gets the others as they become free.
  */
 import { type Assignment, eachPartition, has, hold, isSame, nothing } from './assignment.ts'
 import type { Progress } from './protocol.ts'
@@ -10,12 +11,15 @@ export interface Reconciliation {
   readonly targetEpoch: number
   /** The epoch of the member's request. */
   readonly knownEpoch: number
-  /** Null: it did not say, so it may have everything that it was given. */
+  /**
+   * The partitions that the member reports as owned. Null if it sent none, in which case it may still own all that it
+   * was given.
+   */
   readonly owned: Assignment | null
   readonly isFree: (key: string, index: number) => boolean
 }
 
-/** Returns `current` itself if the member cannot move on. */
+/** Returns `current` itself if the member cannot advance. */
 export function reconcile(current: Progress, asked: Reconciliation): Progress {
   const { target, targetEpoch, knownEpoch, owned, isFree } = asked
   const stillOwns = (held: Progress['revoking']) =>

@@ -1,4 +1,7 @@
-/** The key and the value of one type of record of a group by heartbeats. As in Kafka 4.3, every value is flexible and has version 0. */
+/**
+ * The key and value schemas of one record type of a heartbeat-managed group. As in Kafka 4.3, every value is flexible
+ * and has version 0.
+ */
 import { type Body, type Draft, type Message, message, string, type Table } from '../../../wire/messages/schema.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
@@ -13,7 +16,7 @@ export interface RecordTable<K extends Message, V extends Message> {
 export const groupKey = { groupId: string }
 export const memberKey = { groupId: string, memberId: string }
 
-/** `name` is Kafka's, without `Key` or `Value`. */
+/** `name` is Kafka's name for the record, without the suffix `Key` or `Value`. */
 export function recordTable<const K extends Table, const V extends Table>(
   type: number,
   name: string,

@@ -1,4 +1,7 @@
-/** The members of a group and its epochs. Every change goes through here, so that it is written and the indexes follow it. */
+/**
+ * A group's members and epochs. Every change goes through this class, which writes it to the log and updates the
+ * indexes.
+ */
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { type Assignment, nothing } from './assignment.ts'
@@ -17,17 +20,17 @@ export interface LiveMember<D> extends Member<D> {
   details: D
   target: Assignment
   current: Progress
-  /** The size of its record. */
+  /** The size of the member's record. */
   bytes: number
   /** By the monotonic clock. */
   sessionEndMs: number
-  /** Infinity unless it is giving up partitions. */
+  /** The deadline for revoking partitions. Infinity unless the member is revoking any. */
   revocationEndMs: number
-  /** The request that a classic member has to send next, and until when. */
+  /** The request that a classic member must send next, and its deadline. */
   expected: { readonly request: 'join' | 'sync'; readonly endMs: number } | null
-  /** The group epoch that its last change raised: it waits for a target of that epoch. */
+  /** The group epoch that the member's last change caused. The member waits for a target of that epoch. */
   awaitedEpoch: number
-  /** Its details have changed since it was last reconciled. */
+  /** Whether the member's details have changed since it was last reconciled. */
   isChanged: boolean
   /** The assignment in the last response; null if that is not known. */
   told: Progress['assigned'] | null
@@ -48,7 +51,7 @@ const bytesPerRecordByte = 4
 
 export class Roster<D extends MemberDetails> {
   readonly members = new Map<string, LiveMember<D>>()
-  /** By instance id. */
+  /** The static members, by instance id. */
   readonly statics = new Map<string, LiveMember<D>>()
   readonly holders = new Holders<Member<D>>()
   epoch = 1
@@ -85,7 +88,7 @@ export class Roster<D extends MemberDetails> {
     this.#write({ of: 'epoch', value: { epoch: this.epoch, inputHash: this.inputHash } })
   }
 
-  /** The members' targets are those of the group epoch now. */
+  /** Records that the members' targets are up to date for the current group epoch. */
   targetsComputed(nowMs: number): void {
     this.targetEpoch = this.epoch
     this.targetMs = nowMs
@@ -132,7 +135,10 @@ export class Roster<D extends MemberDetails> {
     this.#write({ of: 'current', memberId: member.memberId, value: current })
   }
 
-  /** Takes over the newest record of each key. They may be of different writes, and of parts of writes. */
+  /**
+   * Restores the state from the newest record of each key. The records may come from different writes, including
+   * partial ones.
+   */
   load(records: readonly CoreRecord<D>[]): void {
     const targets = new Map<string, Assignment | null>()
     const currents = new Map<string, Progress | null>()
@@ -145,7 +151,8 @@ export class Roster<D extends MemberDetails> {
         this.targetMs = record.value.timestampMs
       }
     }
-    // Only the former id of a static member can share its instance id, and it had left.
+    // Two members share an instance id only if one is a static member's former id, which had left. Sorting by epoch
+    // keeps the newer one.
     const members = records
       .flatMap(record => (record.of === 'member' && record.value !== null ? { ...record, ...record.value } : []))
       .map(({ memberId, instanceId, details }) => {
@@ -161,7 +168,8 @@ export class Roster<D extends MemberDetails> {
       if (!this.members.has(memberId)) this.#erase(memberId)
     const highest = Math.max(this.targetEpoch, members[0]?.current.epoch ?? 0)
     if (highest <= Math.min(this.epoch, this.targetEpoch)) return
-    // A rewrite of the log has put older epochs behind a write that failed. No member's epoch may go back.
+    // A log rewrite has appended older epoch records after the records of a failed write. Raise the group's epochs,
+    // because no member's epoch may decrease.
     this.targetEpoch = highest
     this.epoch = Math.max(this.epoch, highest)
     this.raiseEpoch()

@@ -1,18 +1,19 @@
 /**
- * Brings the log up to a group's state in memory, which is never rolled back. One write is under way at a time, and has the newest
- * record of each key that has changed since the last. The keys of a failed write go into the next one.
+ * Persists a group's in-memory state, which is never rolled back. One write is in flight at a time. It contains the
+ * newest record of each key that changed since the previous write. The keys of a failed write go into the next one.
  *
- * A response waits until its member's records are durable. When the write fails it is an error, which for the member is the same as a
- * lost response.
+ * A response waits until its member's records are durable. If the write fails, the member gets an error, which has the
+ * same effect as a lost response.
  */
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { Step } from '../model/membership.ts'
 
 /**
- * The order within a write, of which a load may find only the beginning. The group epoch is first and the target epoch follows the
- * targets, so half a change is a group whose assignor has yet to run. A static member's former id goes before its new one comes, and a
- * member's epoch is never ahead of the target epoch.
+ * The order of records within a write, chosen because a load may find only a prefix of the write. The group epoch is
+ * first and the target epoch follows the targets, so a partial write looks like a group whose assignor has not run yet.
+ * A static member's former id is deleted before its new id is written. A member's epoch is never ahead of the target
+ * epoch.
  */
 const order = ['epoch', 'own', 'tombstone', 'member', 'target', 'targetEpoch', 'current'] as const
 
@@ -24,7 +25,7 @@ export interface Change {
 type Waiter = (step: Step, error: KafkaErrorName) => void
 
 class Batch {
-  /** By key. */
+  /** The newest change of each record key. */
   readonly changes = new Map<string, Change>()
   readonly memberIds = new Set<string>()
   readonly whenDurable: (() => void)[] = []
@@ -35,7 +36,7 @@ class Batch {
 const retryMs = 500
 
 export class Writer {
-  /** By key. */
+  /** The newest durable record of each key. */
   readonly #durable = new Map<string, KindRecord>()
   readonly #onWritten: Waiter
   #next = new Batch()
@@ -72,18 +73,18 @@ export class Writer {
     return [...this.#durable.values()]
   }
 
-  /** `memberId`: whose responses wait for it. */
+  /** Queues a change. If `memberId` is given, responses to that member wait until the change is durable. */
   change(change: Change, memberId: string | null): void {
     this.#next.changes.set(nameOf(change.record), change)
     if (memberId !== null) this.#next.memberIds.add(memberId)
   }
 
-  /** Runs when the changes so far are durable, however many attempts that takes. */
+  /** Runs `action` once all changes so far are durable, however many attempts that takes. */
   whenDurable(action: () => void): void {
     this.#next.whenDurable.push(action)
   }
 
-  /** Calls `waiter` when the member's changes so far are durable, or with the error of an attempt. */
+  /** Calls `waiter` once the member's changes so far are durable, or with the error if a write fails. */
   afterChangesOf(step: Step, memberId: string, waiter: Waiter): void {
     const batch = [this.#next, this.#underWay].find(each => each?.memberIds.has(memberId))
     if (batch) batch.waiters.push(waiter)
@@ -102,7 +103,7 @@ export class Writer {
     step.write(records, (later, error) => this.#written(later, batch, error))
   }
 
-  /** Fails everything that waits. */
+  /** Fails all waiters with `error`. */
   refuse(step: Step, error: KafkaErrorName): void {
     for (const batch of [this.#underWay, this.#next])
       for (const waiter of batch?.waiters.splice(0) ?? []) waiter(step, error)

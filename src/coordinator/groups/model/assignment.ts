@@ -1,4 +1,7 @@
-/** What the leader of a group of consumers gave a member: partitions by topic. Any version begins like version 0. */
+/**
+ * Encodes and decodes the assignment that the leader of a classic consumer group gives a member: partitions by topic.
+ * Every version starts with the fields of version 0.
+ */
 import { flattenRope } from '../../../base/rope.ts'
 import { WireWriter } from '../../../wire/writer.ts'
 
@@ -7,19 +10,22 @@ export interface AssignedTopic {
   readonly partitions: readonly number[]
 }
 
-/** Null for what is not of the consumer protocol. An empty assignment is none. */
+/**
+ * Returns null if the bytes are not in the consumer protocol's format. Empty bytes mean that no partitions are
+ * assigned.
+ */
 export function consumerAssignment(bytes: Buffer): readonly AssignedTopic[] | null {
   if (bytes.length === 0) return []
   try {
     return read(bytes)
   } catch (error) {
-    // Past the end: somebody's own format.
+    // A read past the end means that the client uses a custom format.
     if (error instanceof RangeError) return null
     throw error
   }
 }
 
-/** In version 0, without user data. */
+/** Encodes version 0, without user data. */
 export function encodeConsumerAssignment(topics: readonly AssignedTopic[]): Buffer {
   const to = new WireWriter()
   to.int16(0)
@@ -40,7 +46,9 @@ function read(bytes: Buffer): AssignedTopic[] | null {
     at += 4
     return bytes.readInt32BE(at - 4)
   }
-  /** A count of things that take at least so many bytes each. */
+  /**
+   * Reads an array length and checks that this many elements of at least `bytesMin` bytes fit in the remaining input.
+   */
   const count = (bytesMin: number) => {
     const value = int32()
     if (value < 0 || value * bytesMin > bytes.length - at) throw new RangeError('more than there is')

@@ -1,6 +1,6 @@
 /**
- * What is written about a group, a record each, in the terms of the group's core; `offsets-format.ts` has the bytes. A key's
- * newest record is what holds; null takes it away.
+ * The records that are stored for a group, as the group's core sees them; `offsets-format.ts` defines their encoding.
+ * The newest record of a key is the valid one, and a null value deletes the key.
  */
 import type { TopicId } from '../../../base/ids.ts'
 
@@ -15,11 +15,11 @@ export type GroupRecord =
   | { readonly of: 'group'; readonly groupId: string; readonly value: StoredGroup | null }
   | KindRecord
 
-/** A record of a membership that is not classic, as its bytes: only its kind reads them (`membership.ts`). */
+/** An encoded record of a non-classic group. Only the code of that group kind decodes it (`membership.ts`). */
 export interface KindRecord {
   readonly of: 'kind'
   readonly groupId: string
-  /** What the key begins with. */
+  /** The record type, which is the first field of the key. */
   readonly type: number
   readonly key: Buffer
   readonly value: Buffer | null
@@ -27,22 +27,22 @@ export interface KindRecord {
 
 export interface CommittedOffset {
   readonly offset: number
-  /** -1 where the client did not say. */
+  /** -1 if the client sent none. */
   readonly leaderEpoch: number
   readonly metadata: string
   readonly commitMs: number
-  /** -1: as long as the broker's retention says. */
+  /** The expiry time, or -1 if the broker's offset retention applies. */
   readonly expireMs: number
   readonly topicId: TopicId
 }
 
-/** A generation of a group: what its members agreed on. Empty groups have no members. */
+/** One generation of a classic group, as its members agreed on it. `members` is empty for an empty group. */
 export interface StoredGroup {
   readonly protocolType: string
   readonly generation: number
   readonly protocol: string | null
   readonly leader: string | null
-  /** When the group came into the state that it was stored in (KIP-211); -1 when not known. */
+  /** When the group entered the state in which it was stored (KIP-211); -1 if unknown. */
   readonly stateSinceMs: number
   readonly members: readonly StoredMember[]
 }
@@ -54,7 +54,7 @@ export interface StoredMember {
   readonly clientHost: string
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
-  /** Its metadata for the protocol that was chosen. */
+  /** The member's metadata for the chosen protocol. */
   readonly subscription: Buffer
   readonly assignment: Buffer
 }

@@ -1,12 +1,15 @@
 /**
- * Groups that belong to the broker itself. They have offsets and never members: nobody joins them, and what they have committed
- * is kept however long it is not used.
+ * Groups that the broker itself uses. They have offsets but no members: clients cannot join them, and their offsets
+ * never expire.
  */
 
-/** The place of each topic at which `GET` of the text protocol goes on. */
+/** The group whose offsets are the per-topic cursors of the text protocol's `GET`. */
 export const textGroupId = 'text'
 
-/** With a share group's id after it: the share group that remembers which of that group's dead letters were retried. It is not listed. */
+/**
+ * This prefix plus a share group's id names an internal share group that tracks which of that group's dead letters were
+ * retried. The internal group is not listed.
+ */
 export const retryGroupPrefix = '__retry.'
 
 const internal: ReadonlySet<string> = new Set([textGroupId])

@@ -1,10 +1,12 @@
 /**
- * What a kind of group gives the coordinator. A group is its committed offsets and a membership of one kind; a group that no other
- * kind has taken is classic. A new kind implements `GroupKind` and is listed in `coordinator/groups/kinds.ts`.
+ * The interface that each group kind implements for the coordinator. A group consists of its committed offsets and a
+ * membership of one kind; a group without such a membership is classic. A new kind implements `GroupKind` and is listed
+ * in `coordinator/groups/kinds.ts`.
  *
  *     create → apply … apply → loaded → (requests, time, apply) … → close
  *
- * A membership is a pure core: it changes its own state, and everything else goes through the `Step` that it is given.
+ * A membership is a pure core: it changes only its own state, and all other effects go through the `Step` that it is
+ * given.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { BrokerConfigs } from '../../../config/configs.ts'
@@ -32,29 +34,37 @@ import type {
 
 export interface GroupKind<M extends Membership = Membership> {
   readonly type: Exclude<GroupType, 'classic'>
-  /** The int16 values that the keys of its records begin with. The group id follows, as a string with an int16 length. */
+  /**
+   * The int16 record types with which this kind's record keys start. The group id follows, as a string with an int16
+   * length.
+   */
   readonly recordTypes: readonly number[]
   create(groupId: string, parts: KindParts): M
-  /** What a record from before a restore means now. `endOf` is where a partition ended; null if it lost nothing. */
+  /**
+   * Adjusts a record that was written before a restore. `endOf` returns a partition's end offset at the restore, or
+   * null if the partition lost nothing.
+   */
   setBack?(record: KindRecord, endOf: (topicId: TopicId, partition: number) => Offset | null): KindRecord
 }
 
-/** For reading only: topics, group configs and the broker's settings. */
+/** Read-only access to topics, group configs and the broker's settings. */
 export interface KindParts {
   readonly storage: Storage
   readonly configs: BrokerConfigs
 }
 
-/** What the offsets of a group need to know of its members. */
+/** The facts about a group's members that offset commits, deletion and expiry depend on. */
 interface OffsetRules {
   readonly hasMembers: boolean
-  /** The error of a whole commit (`asked.producer`: in a transaction), or NONE. */
+  /** The error that fails the whole commit, or NONE. `asked.producer` is set for a transactional commit. */
   commitError(asked: CommitRequest): KafkaErrorName
   /** Offsets of a subscribed topic neither expire nor can be deleted. */
   isSubscribed(topic: string): boolean
-  /** From when the retention of an offset counts, by the wall clock; null: it does not. */
+  /**
+   * The wall clock time from which an offset's retention period counts. Null if the offset does not expire at present.
+   */
   retainedSinceMs(commitMs: number): number | null
-  /** Whether the group ends once it has no offsets. */
+  /** Whether the group is deleted once it has no offsets. */
   readonly mayExpire: boolean
 }
 
@@ -63,35 +73,54 @@ export interface Membership extends OffsetRules {
   /** For ListGroups. */
   readonly protocolType: string
   readonly state: GroupState
-  /** False until a request or a record has given it something to keep, and when tombstones have taken all of it. */
+  /**
+   * False until a request or a record gives the membership state to keep, and again once tombstones have deleted all of
+   * it.
+   */
   readonly exists: boolean
-  /** It may still write without being asked, so the group can neither end nor change its kind at the moment. */
+  /**
+   * True while the membership may still write without a request. Meanwhile the group can neither be deleted nor change
+   * its kind.
+   */
   readonly isWriting: boolean
-  /** Without members, it may take the place of another such kind or give way to one. The offsets stay. */
+  /**
+   * Whether an empty group can be converted between this kind and another convertible kind. A conversion keeps the
+   * offsets.
+   */
   readonly isConvertible: boolean
-  /** What its members hold in memory. Read after every step, so it must be cheap. */
+  /** The memory that the members use. Read after every step, so it must be cheap. */
   readonly keptBytes: number
-  /** Left out: it has no members of the classic protocol, and takes over only an empty classic group. */
+  /**
+   * If omitted, this kind supports no members of the classic protocol, and only an empty classic group can be converted
+   * to it.
+   */
   readonly classicMembers?: ClassicMembers | undefined
 
-  /** Takes over a durable record, in the order of the log: during a load, and before `done` of each write. Never throws. */
+  /**
+   * Applies a durable record, in log order: during a load, and before the `done` callback of each write. Never throws.
+   */
   apply(record: KindRecord): void
-  /** The whole log has been applied. */
+  /** Called once the whole log has been applied. */
   loaded(step: Step): void
-  /** Everything that is durable, for a rewrite of the log. */
+  /** All durable records, for a rewrite of the log. */
   records(): readonly KindRecord[]
-  /** For every key that is in the log or on its way there: the group is deleted, expires or changes its kind. */
+  /**
+   * Tombstones for every key that is in the log or being written. Used when the group is deleted, expires or changes
+   * its kind.
+   */
   tombstones(): readonly KindRecord[]
 
-  /** When `time` has something to do next, by the monotonic clock; null: never. Read after every step. */
+  /**
+   * When `time` must be called next, by the monotonic clock, or null if there is no deadline. Read after every step.
+   */
   nextDeadlineMs(): number | null
   time(step: Step): void
   topicDeleted?(step: Step, topic: string, topicId: TopicId): void
-  /** LeaveGroup, with which operators remove members. Left out: it knows none of them. */
+  /** Handles LeaveGroup, with which operators remove members. If omitted, every member in such a request is unknown. */
   leave?(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveAnswer) => void): void
   /** Removes every member, as if it had left. */
   dismissMembers?(step: Step): void
-  /** Responds to every request that waits. No `done` of a write is called afterwards. */
+  /** Responds to every waiting request. No write's `done` callback is called afterwards. */
   close(step: Step, error: KafkaErrorName): void
 
   /** The error of OffsetFetch, or NONE. */
@@ -100,11 +129,14 @@ export interface Membership extends OffsetRules {
   view(): Pick<DescribedGroup, 'protocol' | 'members'>
 }
 
-/** How a membership takes over a classic group with members, and serves members of the classic protocol. */
+/** Lets a membership take over a classic group that has members, and serve members of the classic protocol. */
 export interface ClassicMembers {
-  /** Called on a new membership, whose first write then has these members. Returns why it cannot take them, or null. */
+  /**
+   * Adopts the classic group's members. Called on a new membership, whose first write then includes them. Returns the
+   * reason if that is impossible, or null on success.
+   */
   inherit(step: Step, group: ClassicGeneration): string | null
-  /** `newMemberId` is for a member that has none yet. */
+  /** `newMemberId` is assigned if the member has no id yet. */
   join(step: Step, request: Pending<JoinAnswer>, asked: JoinRequest, newMemberId: string): void
   sync(step: Step, request: Pending<SyncAnswer>, asked: SyncRequest): void
   heartbeat(step: Step, asked: HeartbeatRequest): HeartbeatAnswer
@@ -125,19 +157,23 @@ export interface ClassicGeneration {
     readonly rebalanceMs: number
     readonly protocols: readonly GroupProtocol[]
     readonly assignment: Buffer
-    /** It has never been in a generation. */
+    /** Whether the member has never been part of a generation. */
     readonly isNew: boolean
   }[]
 }
 
-/** Valid during one call only. The coordinator performs what is asked of it in order, after the call. */
+/**
+ * Collects a membership's effects, and is valid during one call only. The coordinator performs the effects in order
+ * after the call.
+ */
 export interface Step {
   readonly at: Moment
-  /** Exactly once for each request, in this step or a later one. */
+  /** Must be called exactly once for each request, in this step or a later one. */
   respond<R>(request: Pending<R>, response: R | Refused): void
   /**
-   * Appends records behind all earlier writes of the group; `done` is called in that order, with NONE or an error for clients. A large
-   * write may be split, a later write may succeed where an earlier one failed, and a load may find any part of a failed one.
+   * Appends records after all earlier writes of the group. The `done` callbacks run in that order, with NONE or an
+   * error for clients. A large write may be split, a later write may succeed after an earlier one failed, and a load
+   * may find any part of a failed write.
    */
   write(records: readonly KindRecord[], done: (step: Step, error: KafkaErrorName) => void): void
   tell(news: GroupNews): void
@@ -159,12 +195,17 @@ export function isRefused(response: object): response is Refused {
   return 'error' in response && 'message' in response && response.error !== 'NONE'
 }
 
-/** A request to a group of one kind. A group of another kind, or none, is GROUP_ID_NOT_FOUND. */
+/**
+ * A request to a group of a specific kind. Fails with GROUP_ID_NOT_FOUND if the group does not exist or is of another
+ * kind.
+ */
 export interface KindRequest<M extends Membership, R> {
   readonly groupId: string
-  /** It may begin the group, or convert one. That happens only if the new membership `exists` after `run`. */
+  /**
+   * Whether the request may create or convert the group. That happens only if the new membership `exists` after `run`.
+   */
   readonly creates: boolean
-  /** About how much memory it adds, for the node's bound on members; left out: none. */
+  /** The approximate memory that the request adds, checked against the node's limit for members. Defaults to 0. */
   readonly bytes?: number
   run(membership: M, step: Step, request: Pending<R>): void
 }

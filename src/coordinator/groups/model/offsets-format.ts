@@ -1,9 +1,9 @@
 /**
- * What a record of `__consumer_offsets` looks like: Kafka's own formats, so that its tools read them and a log of Kafka's can
- * be read here. Key and value each begin with an int16. The key's says what kind of record it is; the value's is the version
- * of its table. Both are written in the versions that Kafka 4.3 writes, all are read.
+ * The record formats of `__consumer_offsets`. They are Kafka's own, so Kafka's tools can read this log and tidelog can
+ * read Kafka's. The key starts with an int16 record type, and the value with an int16 schema version. Records are
+ * written in the versions that Kafka 4.3 writes, and all versions are read.
  *
- * The tables are held to Kafka's schemas, and the bytes to those of Kafka, by `offsets-format.test.ts`.
+ * `offsets-format.test.ts` checks the tables against Kafka's schemas and the bytes against Kafka's output.
  */
 import { noTopicId } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
@@ -31,7 +31,7 @@ import { WireWriter } from '../../../wire/writer.ts'
 import type { KeyAndValue, UnknownRecord } from '../../state/state-record.ts'
 import type { CommittedOffset, GroupRecord, KindRecord, StoredGroup } from './group-record.ts'
 
-/** What a key begins with. Kinds above these belong to groups of other protocols. */
+/** The record type with which a key starts. Higher types belong to groups of other protocols. */
 export const keyKinds = { legacyOffset: 0, offset: 1, group: 2 } as const
 
 const never = Number.POSITIVE_INFINITY
@@ -44,7 +44,7 @@ export const offsetCommitKey = message({
   body: { group: string, topic: string, partition: int32 },
 })
 
-/** 1 has the time of expiry, which no later one has; 2 leaves it out; 3 adds the leader epoch; 4 the topic id. */
+/** Only version 1 has the expiry time. Version 3 adds the leader epoch, and version 4 the topic id. */
 export const offsetCommitValue = message({
   name: 'OffsetCommitValue',
   apiKey: keyKinds.offset,
@@ -94,7 +94,7 @@ export const groupMetadataValue = message({
   },
 })
 
-/** What is written: an offset that says itself when it expires needs version 1. */
+/** The value versions that are written. An offset with its own expiry time needs version 1. */
 export const writtenVersions = { offset: 4, offsetWithExpiry: 1, group: 3 } as const
 
 export function encodeGroupRecord(record: GroupRecord): KeyAndValue {
@@ -114,7 +114,7 @@ export function encodeGroupRecord(record: GroupRecord): KeyAndValue {
   }
 }
 
-/** Takes a record apart; nothing of the result points into the given bytes. Whatever is wrong with them is an unknown record. */
+/** Decodes a record. The result shares no memory with the input. Malformed input gives an `UnknownRecord`. */
 export function decodeGroupRecord(key: Buffer | null, value: Buffer | null): GroupRecord | UnknownRecord {
   if (key === null) return unknown('a record has no key')
   try {
@@ -125,7 +125,7 @@ export function decodeGroupRecord(key: Buffer | null, value: Buffer | null): Gro
   }
 }
 
-/** For a key that begins with a record type of another kind of group, and then the group id. */
+/** Decodes a record of a non-classic group, whose key starts with the record type and the group id. */
 export function decodeKindRecord(key: Buffer, value: Buffer | null): KindRecord | UnknownRecord {
   const end = key.length < 4 ? Number.POSITIVE_INFINITY : 4 + key.readUInt16BE(2)
   if (end > key.length) return unknown('a key is too short for its group id')
@@ -154,7 +154,7 @@ function decodeKnown(key: Buffer, value: Buffer | null): GroupRecord | UnknownRe
 function encodeOffset({ offset, leaderEpoch, metadata, commitMs, expireMs, topicId }: CommittedOffset): Buffer {
   const version = expireMs >= 0 ? writtenVersions.offsetWithExpiry : writtenVersions.offset
   const commitTimestamp = commitMs
-  // Of a retention beyond all reason nothing but that is left.
+  // An absurdly long retention is clamped to the largest safe integer.
   const expireTimestamp = Math.min(expireMs, Number.MAX_SAFE_INTEGER)
   return encodeRecordPart(offsetCommitValue, version, version, {
     offset,
@@ -194,7 +194,7 @@ function decodeGroup(value: Buffer): StoredGroup {
       ({ groupInstanceId, rebalanceTimeout, sessionTimeout, subscription, assignment, ...member }) => ({
         ...member,
         instanceId: groupInstanceId,
-        // Before version 1 a member had as long to join again as its session lasts.
+        // Version 0 has no rebalance timeout; the session timeout applies instead.
         rebalanceTimeoutMs: rebalanceTimeout === -1 ? sessionTimeout : rebalanceTimeout,
         sessionTimeoutMs: sessionTimeout,
         subscription: Buffer.from(subscription),
@@ -206,7 +206,7 @@ function decodeGroup(value: Buffer): StoredGroup {
 
 const versionBytes = 2
 
-/** A key (`first` is its record type) or a value (`first` is its version). */
+/** Encodes a key (`first` is its record type) or a value (`first` is its version). */
 export function encodeRecordPart<M extends Message>(table: M, version: number, first: number, body: Draft<M>): Buffer {
   const to = new WireWriter()
   to.int16(first)

@@ -1,12 +1,13 @@
 /**
- * What is asked of a group and answered, whichever version of the protocol it came in: the handlers translate between these
- * and the wire, the group's core (`coordinator/groups/classic/group.ts`) decides, the coordinator (`coordinator/groups/coordinator.ts`) keeps it.
+ * Group requests and responses, independent of the protocol version. The handlers convert them from and to the wire
+ * format, the group's core (`coordinator/groups/classic/group.ts`) decides the response, and the coordinator
+ * (`coordinator/groups/coordinator.ts`) stores the state.
  */
 import type { TopicId } from '../../../base/ids.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
 
-/** What a client can do, in its own words, and its opaque subscription for that. */
+/** A protocol that a client supports, such as an assignor, with the client's opaque subscription metadata for it. */
 export interface GroupProtocol {
   readonly name: string
   readonly metadata: Buffer
@@ -25,9 +26,12 @@ export interface JoinRequest {
   readonly protocolType: string
   /** In order of preference. */
   readonly protocols: readonly GroupProtocol[]
-  /** 4+: a new dynamic member is first given its id (MEMBER_ID_REQUIRED), and joins with that. KIP-394. */
+  /**
+   * From version 4, a new dynamic member first gets its id with MEMBER_ID_REQUIRED and then joins again with that id
+   * (KIP-394).
+   */
   readonly requiresKnownMember: boolean
-  /** 9+: a static leader that comes back may be told to skip the assignment. KIP-814. */
+  /** From version 9, a static leader that rejoins may be told to skip the assignment (KIP-814). */
   readonly supportsSkippingAssignment: boolean
   readonly reason: string | null
 }
@@ -53,7 +57,7 @@ export interface SyncRequest {
   readonly generation: number
   readonly memberId: string
   readonly instanceId: string | null
-  /** 5+; null before. */
+  /** Null before version 5. */
   readonly protocolType: string | null
   readonly protocol: string | null
   /** From the leader only. */
@@ -80,7 +84,10 @@ export interface HeartbeatAnswer {
 
 export interface LeaveRequest {
   readonly groupId: string
-  /** By member id or, with an empty one, by instance id. Before version 3 there is one, and its error is the request's. */
+  /**
+   * Members are identified by member id or, if that is empty, by instance id. Before version 3 there is exactly one,
+   * and its error is the error of the whole request.
+   */
   readonly members: readonly {
     readonly memberId: string
     readonly instanceId: string | null
@@ -99,17 +106,20 @@ export interface LeaveAnswer {
 
 export interface CommitRequest {
   readonly groupId: string
-  /** -1 with an empty member id: somebody who is no member. */
+  /** -1, with an empty member id, for a client that is not a group member. */
   readonly generation: number
   readonly memberId: string
   readonly instanceId: string | null
-  /** Only partitions that exist; the handler has answered for the others. */
+  /** Only partitions that exist; the handler reports errors for the others. */
   readonly offsets: readonly OffsetToCommit[]
-  /** 2-4: how long to keep them, whatever the broker's own retention is; -1 for the broker's. */
+  /** In versions 2 to 4, a retention time that overrides the broker's. -1 to use the broker's. */
   readonly retentionMs: number
-  /** The offsets are staged: they hold when this producer's transaction commits. Left out: at once. */
+  /**
+   * If set, the offsets are staged and take effect when this producer's transaction commits. Otherwise they take effect
+   * immediately.
+   */
   readonly producer?: ProducerIdentity
-  /** OffsetCommit before version 9, which members of consumer and streams groups may not use. */
+  /** True for OffsetCommit before version 9, which members of consumer and streams groups may not use. */
   readonly predatesMemberEpochs?: boolean
 }
 
@@ -118,7 +128,7 @@ export type StageRequest = CommitRequest & { readonly producer: ProducerIdentity
 export interface OffsetToCommit extends TopicPartition {
   readonly topicId: TopicId
   readonly offset: number
-  /** -1 where the client did not say. */
+  /** -1 if the client sent none. */
   readonly leaderEpoch: number
   readonly metadata: string
 }
@@ -129,18 +139,21 @@ export interface TopicPartition {
 }
 
 export interface CommitAnswer {
-  /** One each, in the order of the request. */
+  /** One error for each offset, in request order. */
   readonly errors: readonly KafkaErrorName[]
 }
 
 export interface FetchOffsetsRequest {
   readonly groupId: string
-  /** 9+: of a member; null and -1 for anybody. */
+  /** From version 9, a member sends its id and epoch. Other clients have null and -1. */
   readonly memberId: string | null
   readonly memberEpoch: number
-  /** Null for all that the group has. */
+  /** Null for all partitions for which the group has offsets. */
   readonly partitions: readonly TopicPartition[] | null
-  /** What an open transaction may change has UNSTABLE_OFFSET_COMMIT (KIP-447). Left out: what is committed is told. */
+  /**
+   * If true, an offset that an open transaction may change fails with UNSTABLE_OFFSET_COMMIT (KIP-447). Otherwise the
+   * committed offset is returned.
+   */
   readonly requireStable?: boolean
 }
 
@@ -191,8 +204,8 @@ export interface ListedGroup {
 
 export interface DeleteOffsetsAnswer {
   readonly error: KafkaErrorName
-  /** One each, in the order of the request; empty when the whole failed. */
+  /** One error for each partition, in request order. Empty if the whole request failed. */
   readonly partitions: readonly KafkaErrorName[]
-  /** How many offsets are gone. */
+  /** The number of offsets deleted. */
   readonly offsets?: number
 }

@@ -1,6 +1,6 @@
 /**
- * A queue's state together with the encodings of its unchanged pages. Encoding a million due times would hold up the event loop at every
- * rewrite of the log, although most of them have not changed since the last one.
+ * A queue's state together with the cached encodings of its unchanged pages. Encoding a million due times would block
+ * the event loop at every rewrite of the log, although most of them have not changed since the last one.
  */
 import { decodeState, encodeHead, encodePage } from '../../../queues/encoding.ts'
 import { pageSize } from '../../../queues/offset-set.ts'
@@ -8,7 +8,7 @@ import type { QueueState } from '../../../queues/state.ts'
 import type { Change, Range } from '../../../queues/types.ts'
 
 export class EncodedState {
-  /** For reading only. */
+  /** Callers must not modify it. */
   readonly state: QueueState
   readonly #pages = new Map<number, Buffer>()
 
@@ -30,7 +30,7 @@ export class EncodedState {
     this.state.apply(change)
   }
 
-  /** Whether the state changed. */
+  /** Truncates the state at `endOffset`. Returns true if the state changed. */
   cutBack(endOffset: number): boolean {
     this.#forget({ from: endOffset, to: this.state.frontier })
     return this.state.cutBack(endOffset)

@@ -28,7 +28,7 @@ import { decodeRecordPart } from '../model/offsets-format.ts'
 
 export interface ShareDetails extends MemberDetails {
   readonly rackId: string | null
-  /** Sorted, each once. */
+  /** Sorted, without duplicates. */
   readonly topicNames: readonly string[]
 }
 
@@ -128,7 +128,7 @@ export function decodeMemberRecord(record: KindRecord & { readonly value: Buffer
   }
 }
 
-/** As records and responses list an assignment. */
+/** Converts an assignment to the list form that records and responses use. */
 export function listOf(assignment: Assignment | HeldAssignment) {
   return [...assignment].map(([key, indexes]) => ({ topicId: key as TopicId, partitions: indexesOf(indexes) }))
 }

@@ -1,6 +1,7 @@
 /**
- * The members of a share group (KIP-932). Several of them may have the same partition, so a member gets its target at once and gives
- * nothing up. An assignment only tells a member where to fetch: the locks are kept by the partition leaders.
+ * The members of a share group (KIP-932). Several members may have the same partition, so a member gets its target
+ * immediately and never revokes partitions. An assignment only tells a member where to fetch; the partition leaders
+ * keep the record locks.
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { TopicId } from '../../../base/ids.ts'
@@ -37,7 +38,10 @@ export class ShareProtocol implements Protocol<ShareDetails> {
     this.#settings = settings
   }
 
-  /** A new member does not wait for the assignment interval. Members that join during a write still share one run. */
+  /**
+   * A new member does not wait for the assignment interval. Members that join during a write still share one assignor
+   * run.
+   */
   settings(): HeartbeatSettings {
     return this.#hasNewMember ? { ...this.#settings(), assignmentIntervalMs: 0 } : this.#settings()
   }
@@ -62,7 +66,7 @@ export class ShareProtocol implements Protocol<ShareDetails> {
     if (former === null) this.#hasNewMember = true
   }
 
-  /** Changes when a subscribed topic is created, grows or is deleted. */
+  /** A hash that changes when a subscribed topic is created, gains partitions or is deleted. */
   inputHash(): number {
     const list = this.#topics.topics()
     if (this.#hashed?.list !== list) {
@@ -131,7 +135,7 @@ export class ShareProtocol implements Protocol<ShareDetails> {
     return [...this.#subscribers.keys()].sort().flatMap(name => this.#topics.topicByName(name) ?? [])
   }
 
-  /** Without deleted topics. */
+  /** Lists the assignment with topic names, omitting deleted topics. */
   #named(assignment: HeldAssignment) {
     return listOf(assignment).flatMap(({ topicId, partitions }) => {
       const topicName = this.#topics.topicById(topicId)?.name

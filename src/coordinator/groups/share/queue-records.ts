@@ -19,14 +19,17 @@ const entryTypes = ['snapshot', 'owner', 'change'] as const
 const queueIdBytes = 20
 
 export interface Entry {
-  /** A snapshot replaces the queue, `owner` gives it a new owner, and a change is one round of that owner. */
+  /**
+   * `snapshot` replaces the queue's state, `owner` gives the queue a new owner, and `change` is one round of that
+   * owner's changes.
+   */
   readonly type: (typeof entryTypes)[number]
   readonly ownerEpoch: number
   /** The owner's last round, including this entry; 0 before the first. */
   readonly round: number
   /** Not stored in a change. */
   readonly leaderEpoch: number
-  /** Of the group. Not stored in a change. */
+  /** The group's starter. Not stored in a change. */
   readonly starter: Starter
   /** Stored in a snapshot only: its lowest unfinished offset. */
   readonly start: number
@@ -38,7 +41,10 @@ export interface Piece extends Entry {
   readonly count: number
 }
 
-/** A record from before a restore, which left its partition ending at `restoredEnd`. */
+/**
+ * `restoredEnd` is set on a record written before a restore. It is the end offset of the queue's partition after that
+ * restore.
+ */
 export type QueueRecord = KindRecord & { readonly restoredEnd?: Offset }
 
 export function queueKey(groupId: string, { topicId, partition }: QueueId): Buffer {
@@ -57,7 +63,7 @@ export function queueOfKey(key: Buffer): QueueId | null {
   return { topicId: key.toString('hex', at, at + 16) as TopicId, partition: key.readInt32BE(at + 16) }
 }
 
-/** The record values of an entry, each with at most `pieceBytesMax` of its payload. */
+/** Encodes an entry as record values, each with at most `pieceBytesMax` of the payload. */
 export function encodeEntry(entry: Entry, pieceBytesMax: number): Buffer[] {
   const { type, payload } = entry
   const count = Math.max(1, Math.ceil(payload.length / pieceBytesMax))
@@ -97,7 +103,10 @@ export function decodePiece(value: Buffer): Piece | null {
   }
 }
 
-/** Adds a piece to those before it, or drops them if it does not continue them. Returns the entry once it is whole. */
+/**
+ * Adds a piece to `pieces`, first dropping those if the new piece does not continue them. Returns the entry once it is
+ * complete.
+ */
 export function assemble(pieces: Piece[], piece: Piece): Entry | null {
   const first = pieces[0]
   const continues =
@@ -114,7 +123,7 @@ export function assemble(pieces: Piece[], piece: Piece): Entry | null {
   return { ...piece, payload: Buffer.concat(pieces.splice(0).map(({ payload }) => payload)) }
 }
 
-/** The payload of an `owner` entry: the offset at which the state is cut back, if any. */
+/** Encodes the payload of an `owner` entry: the offset at which the state is truncated, if any. */
 export function encodeCut(end: Offset | null): Buffer {
   const to = new WireWriter(16)
   if (end !== null) to.int64(end)
@@ -125,7 +134,7 @@ export function decodeCut(payload: Buffer): Offset | null {
   return payload.length === 8 ? (Math.max(Number(payload.readBigInt64BE()), 0) as Offset) : null
 }
 
-/** A snapshot's payload: the head and the pages of a state, each after its length. */
+/** Builds a snapshot's payload: the head and the pages of a state, each prefixed with its length. */
 export function joinParts(parts: readonly Buffer[]): Buffer {
   return Buffer.concat(
     parts.flatMap(part => {

@@ -27,8 +27,9 @@ export interface QueueStore {
   /** All queues of a group, without taking ownership. GROUP_ID_NOT_FOUND if there is no share group of that id. */
   summaries(groupId: string): Promise<QueueSummaries>
   /**
-   * Calls back when the coordinator has reset or deleted queues of partitions that this node leads. The notice can be lost in a failover,
-   * so an owner that writes nothing also compares its epoch with `summaries` every few seconds. Returns the unsubscriber.
+   * Calls `listener` when the coordinator has reset or deleted queues of partitions that this node leads. A failover
+   * can lose the notification, so an idle owner also compares its epoch with `summaries` every few seconds. Returns a
+   * function that unsubscribes.
    */
   onFenced(listener: (groupId: string, queues: readonly FencedQueue[]) => void): () => void
 }
@@ -39,8 +40,9 @@ export interface QueueId {
 }
 
 /**
- * Who first asked a group for records: nobody yet, one of Kafka's share consumers, or one of tidelog's own interfaces. That decides the
- * isolation level of a group without `share.isolation.level`. The order is that of their stored numbers.
+ * The kind of client that first fetched records for a group: none yet, a Kafka share consumer, or one of tidelog's own
+ * interfaces. It decides the isolation level of a group without `share.isolation.level`. The index in this list is the
+ * stored value.
  */
 export const starters = ['nobody', 'kafka', 'tidelog'] as const
 export type Starter = (typeof starters)[number]
@@ -49,7 +51,10 @@ export interface LoadRequest extends QueueId {
   /** Becomes the group's starter, unless it has one. */
   readonly starter?: Starter
   readonly leaderEpoch: number
-  /** Where the queue begins if it has no state yet. With null, such a queue is not created: the error is OFFSET_NOT_AVAILABLE. */
+  /**
+   * The queue's start offset if it has no state yet. If null, such a queue is not created and the load fails with
+   * OFFSET_NOT_AVAILABLE.
+   */
   readonly start: Offset | null
 }
 
@@ -63,8 +68,11 @@ export interface LoadedQueue {
 }
 
 /**
- * GROUP_ID_NOT_FOUND: the group is of another kind. FENCED_LEADER_EPOCH: a later leader has loaded the queue. UNKNOWN_TOPIC_ID or
- * UNKNOWN_TOPIC_OR_PARTITION: the partition is gone. UNSUPPORTED_VERSION: a node runs an earlier release.
+ * A failed load:
+ * - GROUP_ID_NOT_FOUND: the group is of another kind.
+ * - FENCED_LEADER_EPOCH: a later leader has loaded the queue.
+ * - UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION: the partition was deleted.
+ * - UNSUPPORTED_VERSION: a node runs an earlier release.
  */
 export interface RefusedLoad {
   readonly error: Exclude<KafkaErrorName, 'NONE'>
@@ -84,7 +92,7 @@ export interface QueueSummaries {
 
 export interface StoredSummary extends QueueId {
   readonly ownerEpoch: number
-  /** Of the last owner; -1 if there was none. */
+  /** The leader epoch of the last owner; -1 if there was none. */
   readonly leaderEpoch: number
   /** The lowest offset that is not finished. */
   readonly start: Offset

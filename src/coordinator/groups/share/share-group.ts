@@ -100,7 +100,7 @@ export class ShareGroup implements Membership {
     return 'GROUP_ID_NOT_FOUND'
   }
 
-  /** As in Kafka, OffsetFetch finds no offsets, which is no error. */
+  /** As in Kafka, OffsetFetch for a share group returns no offsets and no error. */
   fetchError(): KafkaErrorName {
     return 'NONE'
   }
@@ -119,14 +119,15 @@ export class ShareGroup implements Membership {
 }
 
 const pieceBytesMax = 64 * 1024
-/** With a leader epoch below 2^31, the sum stays below 2^53. */
+/** The multiplier for owner epochs in `nextEpoch`. With a leader epoch below 2^31, the owner epoch stays below 2^53. */
 const epochsPerLeaderEpoch = 2 ** 21
 
 function queueParts(groupId: string, storage: Storage): StoredQueuesParts {
   const topic = () => storage.topicByName(offsetsTopicName) as Topic
   const partitionOf = ({ topicId, partition }: QueueId) => storage.topicById(topicId)?.partitions[partition]
   return {
-    // The log's end outlasts deleted groups. A restore moves it back, but raises the leader epoch by far more.
+    // The log end offset keeps rising even when groups are deleted. A restore lowers it, but raises the leader epoch's
+    // share of the sum by far more.
     nextEpoch() {
       const { partitions } = topic()
       const { leaderEpoch, logEndOffset } = partitions[partitionFor(groupId, partitions.length)]!

@@ -1,9 +1,9 @@
 /**
- * The queues of one share group at its coordinator: their durable state, and who may change it. Memory holds only what is durable, so
- * it changes in `apply` alone.
+ * The queues of one share group at its coordinator: their durable state and their owners. Memory holds only durable
+ * state, so it changes only in `apply`.
  *
- * A write that failed may be in the log all the same, where the next coordinator would find it. The next write of that queue therefore
- * begins with a snapshot, which makes the log agree with memory again.
+ * A failed write may still have reached the log, where the next coordinator would find it. The next write of that queue
+ * therefore begins with a snapshot, which makes the log agree with memory again.
  */
 import { TidelogError } from '../../../base/errors.ts'
 import type { Offset, TopicId } from '../../../base/ids.ts'
@@ -32,22 +32,24 @@ import {
 import type { FencedQueue, LoadRequest, QueueId, QueueWrite, Starter, StoredSummary } from './queue-store.ts'
 
 export interface StoredQueuesParts {
-  /** Above every owner epoch that was ever durable in the group's partition of the log. */
+  /**
+   * Returns an epoch above every owner epoch that was ever durable in the group's partition of `__consumer_offsets`.
+   */
   readonly nextEpoch: () => number
   readonly pieceBytesMax: () => number
   readonly hasTopic: (topicId: TopicId) => boolean
-  /** The partition's current leader epoch; -1 if it is gone. */
+  /** The partition's current leader epoch; -1 if the partition was deleted. */
   readonly leaderEpochOf: (id: QueueId) => number
-  /** Where the partition's records of that leader epoch end; null if no later one has begun. */
+  /** The end offset of `leaderEpoch` in the partition; null if no later epoch has begun. */
   readonly endOfEpoch: (id: QueueId, leaderEpoch: number) => Offset | null
 }
 
-/** Some of a state: its head, unless it continues an earlier portion, and pages. */
+/** One chunk of a queue's encoded state. It holds pages, preceded by the head if it is the first chunk. */
 export interface Portion {
   readonly ownerEpoch: number
   readonly starter: Starter
   readonly parts: readonly Buffer[]
-  /** The number of the first page that is left; -1 if there is none. */
+  /** The number of the first page that is not included yet; -1 if this is the last chunk. */
   readonly nextPage: number
 }
 
@@ -75,14 +77,17 @@ interface Slot extends QueueId {
   readonly key: Buffer
   /** Null while the queue's first snapshot is not known to be durable. */
   durable: Durable | null
-  /** Of an entry that is not whole yet. */
+  /** The pieces of an entry that is not complete yet. */
   readonly pieces: Piece[]
   isChanging: boolean
   /** A load, a reset or a deletion is being written. */
   isFencing: boolean
-  /** The log may differ from memory. A number: only by that round of the owner, so repeating the round needs no snapshot. */
+  /**
+   * True if the log may differ from memory after a failed write. A number means that only that round of the owner is in
+   * doubt, so a retry of the round needs no snapshot.
+   */
   doubt: boolean | number
-  /** During a load: the state is from before a restore, which left the partition ending here. */
+  /** Set during a load if the state predates a restore: the partition's end offset after that restore. */
   restoredEnd: Offset | null
 }
 
@@ -97,7 +102,7 @@ export class StoredQueues {
   readonly #slots = new Map<string, Slot>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
-  /** Set before it is durable, so that loads at the same time agree. Every load writes it before it responds. */
+  /** Set before it is durable, so that concurrent loads agree. Every load writes it before responding. */
   #starter: Starter = 'nobody'
 
   constructor(groupId: string, parts: StoredQueuesParts) {
@@ -113,7 +118,7 @@ export class StoredQueues {
     return this.#writes > 0
   }
 
-  /** Makes the caller the owner, and responds with the beginning of the state. */
+  /** Makes the caller the owner, and responds with the first chunk of the state. */
   claim(step: Step, request: Pending<Portion>, asked: LoadRequest): void {
     const known = this.#slots.get(nameOf(asked))
     const refused = claimRefusal(known, asked)
@@ -130,7 +135,8 @@ export class StoredQueues {
       ? this.#snapshot(slot, former ?? { ...owner, content: restarted(slot, owner.ownerEpoch, asked.start ?? 0) })
       : []
     if (former !== null) {
-      // The former owner may have seen records that are lost by now. The entry cuts them off, also of a change that is ahead of it.
+      // The former owner may have seen records that have since been lost. The `owner` entry truncates the state to
+      // remove them, even from a change that is still being written before it.
       const end = former.leaderEpoch < asked.leaderEpoch ? this.#parts.endOfEpoch(slot, former.leaderEpoch) : null
       append(records, this.#records(slot, { ...owner, type: 'owner', start: 0, payload: encodeCut(end) }))
     }
@@ -140,13 +146,16 @@ export class StoredQueues {
       if (error !== 'NONE') slot.doubt = true
       else if (isSnapshot) slot.doubt = false
       if (error !== 'NONE') return refusal(error)
-      // A change of the former owner was ahead in the log and failed. The next attempt writes a snapshot.
+      // A change by the former owner preceded this write and failed. The next attempt writes a snapshot.
       if (slot.doubt !== false) return refusal(busy)
       return this.portion(slot, owner.ownerEpoch, null)
     })
   }
 
-  /** From the head on, or from a page. The state stays the same until its owner writes. */
+  /**
+   * Returns a chunk of the state, starting at `fromPage`, or at the head if that is null. The state does not change
+   * until its owner writes.
+   */
   portion(id: QueueId, ownerEpoch: number, fromPage: number | null): Portion | Refused {
     const durable = this.#slots.get(nameOf(id))?.durable
     if (durable?.ownerEpoch !== ownerEpoch) return refusal(busy, 'The queue was loaded again, reset or deleted.')
@@ -221,7 +230,7 @@ export class StoredQueues {
     })
   }
 
-  /** Including queues whose creation failed, which the log may have. */
+  /** The ids of all queues, including those whose creation failed but may have reached the log. */
   ids(): Iterable<QueueId> {
     return this.#slots.values()
   }
@@ -238,7 +247,10 @@ export class StoredQueues {
     }
   }
 
-  /** Skips what it cannot decode. Records then come again; none is lost. */
+  /**
+   * Applies a durable record, and skips it if it cannot be decoded. Skipping causes redelivery of queue records, but
+   * never loses one.
+   */
   apply({ key, value, restoredEnd }: QueueRecord): void {
     const id = queueOfKey(key)
     if (id === null) return
@@ -252,7 +264,8 @@ export class StoredQueues {
     if (piece === null || slot === null) return
     if (piece.starter !== 'nobody') this.#starter = piece.starter
     if (piece.type === 'snapshot' && slot.durable === null) {
-      // If a piece is missing, the queue goes on from its lowest unfinished offset. The owner has another state, so it is fenced.
+      // A fallback in case a piece of the snapshot is missing: the queue resumes at its lowest unfinished offset. The
+      // owner's state differs from that, so the owner is fenced.
       slot.durable = {
         content: new EncodedState(new QueueState(piece.start)),
         ownerEpoch: noOwner,
@@ -268,14 +281,15 @@ export class StoredQueues {
   loaded(step: Step): void {
     for (const slot of this.#slots.values()) {
       slot.pieces.length = 0
-      // The cut must be in the log before any change: a second restore would hide where the first one ended.
+      // The truncation must reach the log before any change, because a second restore would hide the end offset of the
+      // first.
       if (slot.restoredEnd !== null && slot.durable?.content.cutBack(slot.restoredEnd)) slot.doubt = true
       slot.restoredEnd = null
     }
     this.dropDeletedTopics(step)
   }
 
-  /** If the write fails, the next coordinator drops them again. */
+  /** Deletes the queues of deleted topics. If the write fails, the next coordinator deletes them again. */
   dropDeletedTopics(step: Step): void {
     const gone = [...this.#slots.values()].filter(({ topicId }) => !this.#parts.hasTopic(topicId))
     if (gone.length === 0) return
@@ -288,7 +302,9 @@ export class StoredQueues {
     return [...this.#slots.values()].flatMap(slot => (slot.durable === null ? [] : this.#snapshot(slot, slot.durable)))
   }
 
-  /** The caller writes them. If that fails, the queues remain, and the log may have some of the tombstones. */
+  /**
+   * The caller writes the tombstones. If that fails, the queues remain, but some tombstones may have reached the log.
+   */
   tombstones(): KindRecord[] {
     for (const slot of this.#slots.values()) slot.doubt = true
     return Array.from(this.#slots.values(), slot => this.#record(slot, null))
@@ -323,7 +339,7 @@ export class StoredQueues {
   }
 
   #add(id: QueueId): Slot {
-    // A group whose queues were all deleted begins anew.
+    // A group whose queues were all deleted forgets its starter.
     if (this.#slots.size === 0) this.#starter = 'nobody'
     const slot: Slot = {
       topicId: id.topicId,
@@ -371,7 +387,7 @@ function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadReques
   return leaderEpoch < durable.leaderEpoch ? refusal('FENCED_LEADER_EPOCH') : null
 }
 
-/** False if the entry does not belong to the queue as it is. */
+/** Returns false if the entry is corrupt or does not apply to the queue's current state. */
 function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload }: Entry): boolean {
   const { durable } = slot
   if (type === 'snapshot') {
@@ -402,7 +418,7 @@ function decoded<T>(decode: () => T): T | null {
   }
 }
 
-/** A snapshot can have more pieces than a call can have arguments. */
+/** Avoids `push(...more)`, because a snapshot can have more pieces than a call can have arguments. */
 function append(records: KindRecord[], more: readonly KindRecord[]): void {
   for (const record of more) records.push(record)
 }

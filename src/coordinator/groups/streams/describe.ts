@@ -24,7 +24,10 @@ export function describe(group: StreamsGroup): DescribedStreamsGroup {
   }
 }
 
-/** Once the topology is ready, its internal topics show the partition counts that they have. Java's client fails without a topology. */
+/**
+ * Once the topology is ready, its internal topics show their actual partition counts. Never returns null, because the
+ * Java client fails without a topology.
+ */
 function describeTopology({ protocol: { topology, layout } }: StreamsGroup) {
   const subtopologies = (topology?.subtopologies ?? [])
     .toSorted((a, b) => compareIds(a.subtopologyId, b.subtopologyId))

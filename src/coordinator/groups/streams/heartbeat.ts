@@ -1,4 +1,6 @@
-/** StreamsGroupHeartbeat in the terms of the group's core. The request has passed `request-checks.ts`. */
+/**
+ * Translates StreamsGroupHeartbeat into a heartbeat for the group's core. The request has passed `request-checks.ts`.
+ */
 import type {
   StreamsGroupHeartbeatRequest,
   StreamsGroupHeartbeatResponse,
@@ -18,7 +20,7 @@ export interface Sender {
   readonly clientHost: string
 }
 
-/** The handler creates the missing topics, with the member's rights, and then completes the response. */
+/** The handler creates the missing topics, subject to the member's ACLs, and then completes the response. */
 export interface HeartbeatResult {
   readonly response: Omit<StreamsGroupHeartbeatResponse, 'errorCode' | 'status'>
   readonly statuses: readonly Status[]
@@ -48,7 +50,7 @@ export function heartbeat(
     epoch: memberEpoch,
     instanceId: null,
     owned,
-    // After an error or a lost response, the lists of tasks are all that a client sends again.
+    // After an error or a lost response, a client resends only its task lists, so their presence marks a full request.
     isFull: owned !== null,
     details: former => detailsOf(former, request, sender),
     accepted() {
@@ -104,7 +106,7 @@ function detailsOf(
     clientHost: sender.clientHost,
     rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? (former?.rebalanceTimeoutMs ?? 0) : rebalanceTimeoutMs,
     topologyEpoch: request.topology?.epoch ?? former?.topologyEpoch ?? 0,
-    // A member that names no process is one of its own.
+    // A member that sends no process id counts as a separate process.
     processId: request.processId ?? former?.processId ?? request.memberId,
     userEndpoint: request.userEndpoint ?? former?.userEndpoint ?? null,
     clientTags: request.clientTags ?? former?.clientTags ?? [],
@@ -139,8 +141,9 @@ function resultOf(
 }
 
 /**
- * Kafka Streams logs a warning for each response with a status, and gives up when source topics are missing for two intervals. So
- * a member does not poll while the group waits for topics or for the initial delay.
+ * Chooses the heartbeat interval. Kafka Streams logs a warning for each response with a status, and gives up when
+ * source topics are missing for two intervals. So the interval is not shortened while the group waits for topics or for
+ * the initial delay.
  */
 function intervalOf(
   { protocol }: StreamsGroup,

@@ -1,4 +1,4 @@
-/** Streams groups as the coordinator knows them. */
+/** The group kind for streams groups. */
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { GroupKind } from '../model/membership.ts'
 import { newStreamsGroup, type StreamsGroup } from './protocol.ts'

@@ -1,6 +1,7 @@
 /**
- * What makes a group by heartbeats a streams group (KIP-1071): it has a topology, and it assigns tasks in two roles. A task is active on
- * one member at a time. A process has a task in one role on one thread at most, because the task locks its state directory.
+ * The rules specific to streams groups (KIP-1071): the group has a topology and assigns tasks in two roles, active and
+ * standby. A task is active on one member at a time. A process has a task in at most one role on one thread, because
+ * the task locks its state directory.
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { StreamsGroupConfig } from '../../../config/group-configs.ts'
@@ -29,7 +30,7 @@ type View = GroupView<StreamsDetails>
 
 export interface StreamsParts {
   readonly topics: {
-    /** The same array for as long as no topic is created, grows or is deleted. */
+    /** Returns the same array until a topic is created, gains partitions or is deleted. */
     topics(): readonly unknown[]
     topicByName(name: string): { readonly partitions: { readonly length: number } } | undefined
   }
@@ -42,7 +43,7 @@ export function newStreamsGroup(groupId: string, parts: StreamsParts): StreamsGr
 
 const noLayout: Layout = { problem: null, tasks: new Map(), missing: [] }
 const assignor = 'sticky'
-/** A topology is kept as a record, as objects and as a layout. */
+/** A memory estimate: a topology is kept as a record, as objects and as a layout. */
 const bytesPerTopologyByte = 8
 
 export class StreamsProtocol implements Protocol<StreamsDetails> {
@@ -65,7 +66,7 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
     this.#parts = parts
   }
 
-  /** Null in a new group, and in one whose record of it was lost. */
+  /** Null in a new group, and in a group whose topology record was lost. */
   get topology(): Topology | null {
     return this.#topology
   }
@@ -88,7 +89,7 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
     return this.#endpoints
   }
 
-  /** The tasks of a member may have changed. */
+  /** Call when a member's tasks may have changed. Invalidates the cached endpoints. */
   onTasks({ userEndpoint }: StreamsDetails): void {
     if (userEndpoint !== null) this.#endpoints = null
   }
@@ -114,7 +115,10 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
     return this.#topology !== null && this.layout.problem === null
   }
 
-  /** A run that has nothing to give or to take away would only delay the first useful one by the assignment interval. */
+  /**
+   * Skips an assignor run that has no tasks to assign or revoke, because it would delay the first useful run by the
+   * assignment interval.
+   */
   mayAssign({ members }: View, { monotonicMs }: Moment): boolean {
     if (monotonicMs < this.delayedUntilMs) return false
     return this.isReady() || [...members.values()].some(({ target }) => target.size > 0)

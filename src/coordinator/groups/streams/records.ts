@@ -73,19 +73,24 @@ export const streamsTables = {
   topology: recordTable(23, 'StreamsGroupTopology', groupKey, topologyFields),
 } as const
 
-/** What a streams group knows of a member besides its id, epochs and tasks. Members with one `processId` are threads of one process. */
+/**
+ * A member's data other than its id, epochs and tasks. Members with the same `processId` are threads of one process.
+ */
 export type StreamsDetails = Omit<Body<typeof streamsTables.member.value>, 'instanceId'>
 
 export type StreamsRecord = CoreRecord<StreamsDetails> | { readonly of: 'topology'; readonly value: Topology }
 
-/** What Kafka's format has beside the group epoch. It is written for Kafka's tools; the hash covers both. */
+/**
+ * The fields that Kafka's format stores with the group epoch. They are written only for Kafka's tools; the input hash
+ * already covers both.
+ */
 export interface AssignorInput {
   /** -1 while the topology is not ready. */
   readonly validatedTopologyEpoch: number
   readonly standbyReplicas: number
 }
 
-/** By their numbers in a record, which begin at 1. */
+/** In the order of their stored codes, which start at 1. */
 const memberStates: readonly MemberState[] = ['stable', 'unrevoked', 'unreleased']
 
 export function encodeStreamsRecord(groupId: string, record: StreamsRecord, input: () => AssignorInput): KindRecord {
@@ -192,7 +197,7 @@ function progressOf(body: Body<typeof streamsTables.current.value>): Progress {
   return {
     epoch: body.memberEpoch,
     previousEpoch: body.previousMemberEpoch,
-    // For a state of a later release, `unreleased` makes the member's next heartbeat reconcile it.
+    // An unknown state from a later release becomes `unreleased`, so the member's next heartbeat reconciles it.
     state: memberStates[body.state - 1] ?? 'unreleased',
     assigned: heldOf(body.activeTasks, body.standbyTasks),
     revoking: heldOf(body.activeTasksPendingRevocation, body.standbyTasksPendingRevocation),

@@ -1,4 +1,7 @@
-/** What a StreamsGroupHeartbeat must satisfy whatever the state of its group. The features that Kafka 4.3 refuses are refused here, too. */
+/**
+ * Validation of a StreamsGroupHeartbeat that does not depend on the group's state. Features that Kafka 4.3 refuses are
+ * refused here too.
+ */
 import type { StreamsGroupHeartbeatRequest } from '../../../wire/messages/streams-group-heartbeat.ts'
 import { type Refused, refusal } from '../model/membership.ts'
 import { topologyBytes } from './records.ts'
@@ -13,7 +16,7 @@ export function heartbeatRefusal(request: StreamsGroupHeartbeatRequest): Refused
 }
 
 const messageLengthMax = 1000
-/** Well below the size of a batch, since a record that the log refuses would hold up the whole group. */
+/** Well below the maximum batch size, because a record that the log refuses would block the whole group. */
 const topologyBytesMax = 512 * 1024
 
 function sizeProblem(topology: Topology): string | null {
@@ -31,7 +34,7 @@ function unsupportedFeature(request: StreamsGroupHeartbeatRequest): string | nul
   return null
 }
 
-/** Keys of records have strings with an int16 length. */
+/** Strings in record keys have an int16 length. */
 const idBytesMax = 0x7fff
 
 function malformation(request: StreamsGroupHeartbeatRequest): string | null {
@@ -44,7 +47,7 @@ function malformation(request: StreamsGroupHeartbeatRequest): string | null {
     if (id?.trim() === '') return `${name} must not be empty.`
     if (Buffer.byteLength(id ?? '') > idBytesMax) return `${name} is longer than ${idBytesMax} bytes.`
   }
-  // -2 is the leave of a static member.
+  // Epoch -2 (a static member leaves) is invalid, because static members are not supported.
   if (memberEpoch < -1) return `MemberEpoch is ${memberEpoch}, but must be -1 or more.`
   const owned = [request.activeTasks, request.standbyTasks, request.warmupTasks]
   if (memberEpoch === 0) {

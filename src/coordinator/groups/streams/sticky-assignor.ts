@@ -42,9 +42,9 @@ interface Task {
   readonly subtopologyId: string
   readonly partition: number
   readonly isStateful: boolean
-  /** The threads that had it before, by role. */
+  /** The threads that had the task before, by role. */
   readonly previous: { readonly active: Thread[]; readonly standby: Thread[] }
-  /** The processes that have it now, in either role. */
+  /** The processes that have the task now, in either role. */
   readonly holders: Set<Instance>
 }
 
@@ -62,7 +62,10 @@ export function assignTasks(
   return new Map(threads.map(({ member, active, standby }) => [member.memberId, { active, standby }]))
 }
 
-/** The first thread of each process, then the second of each: dealing tasks in this order spreads them over the processes. */
+/**
+ * Returns the first thread of each process, then the second of each, and so on. Assigning tasks in this order spreads
+ * them over the processes.
+ */
 function threadsOf(members: readonly AssignorMember[]): Thread[] {
   const instances = new Map<string, Instance>()
   const ranks: Thread[][] = []
@@ -117,7 +120,7 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
     add(thread.active, task)
   }
 
-  // By partition, so that a member that must give up tasks gives up some of each subtopology.
+  // Sorted by partition, so that a member that must give up tasks gives up some of each subtopology.
   const byPartition = tasks.toSorted((a, b) => a.partition - b.partition)
   const preferences = [({ previous }: Task) => previous.active, ({ previous }: Task) => previous.standby, withState]
   for (const candidates of preferences) {
@@ -127,7 +130,7 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
     }
   }
 
-  // The rest is dealt in rounds. A thread without room never has room again.
+  // The remaining tasks are assigned round-robin. A thread that is full stays full.
   const rest = tasks.filter(task => task.holders.size === 0).reverse()
   for (let open = threads.filter(hasRoom); rest.length > 0; open = open.filter(hasRoom)) {
     invariant(open.length > 0, 'the shares of the members add up to the number of tasks')
@@ -135,7 +138,7 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
   }
 }
 
-/** It ends where no single move of a standby improves the balance, so a second run with the same input moves nothing. */
+/** Stops when no single move of a standby improves the balance, so a second run with the same input moves nothing. */
 function assignStandby(tasks: readonly Task[], threads: readonly Thread[], replicas: number): void {
   const stateful = tasks.filter(task => task.isStateful)
   const byLoad = new ThreadsByLoad(threads)
@@ -176,13 +179,13 @@ function assignStandby(tasks: readonly Task[], threads: readonly Thread[], repli
     }
     return hasMoved
   }
-  // The overloaded threads go first, or a thread would give up a standby and then take another.
+  // Relieve the overloaded threads first, or a thread would give up a standby and then take another.
   relieve(Math.ceil((tasks.length + standbys.length) / threads.length))
   while (relieve(0));
   for (const { task, thread } of standbys) add(thread.standby, task)
 }
 
-/** Threads in rising order of their load. */
+/** Threads in ascending order of load. */
 class ThreadsByLoad {
   readonly #threads: Thread[]
   readonly #places: Map<Thread, number>
@@ -196,7 +199,10 @@ class ThreadsByLoad {
     return this.#threads.find(isEligible)
   }
 
-  /** The thread first swaps places with the last or the first one of equal load, which keeps the order. */
+  /**
+   * Changes a thread's load by one. To keep the list sorted, the thread first swaps places with the last or the first
+   * thread of equal load.
+   */
   change(thread: Thread, by: 1 | -1): void {
     const from = this.#places.get(thread) as number
     const to = by === 1 ? this.#countBelow(thread.load + 1) - 1 : this.#countBelow(thread.load)

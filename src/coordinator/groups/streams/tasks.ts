@@ -1,9 +1,12 @@
-/** Tasks as the core of groups has them: the key of an assignment is a role and a subtopology id, and its numbers are partitions. */
+/**
+ * Represents tasks as assignments of the group core: the key is a role plus a subtopology id, and the numbers are
+ * partitions.
+ */
 import { type Assignment, assignmentOf, type HeldAssignment, indexesOf } from '../heartbeat/assignment.ts'
 
 export type Role = 'active' | 'standby'
 
-/** As requests, responses and records list tasks. */
+/** The form in which requests, responses and records list tasks. */
 export interface TaskIds {
   readonly subtopologyId: string
   readonly partitions: readonly number[]

@@ -1,7 +1,7 @@
 /**
- * A valid topology applied to the topics that exist: how many tasks each subtopology has, how many partitions each internal topic
- * needs, and what keeps the group from running. The counts follow the rules of Kafka Streams, so an application finds the internal
- * topics that it created under the classic protocol.
+ * Applies a valid topology to the existing topics. Computes each subtopology's task count, each internal topic's
+ * partition count, and any problem that stops the group from running. The counts follow the rules of Kafka Streams, so
+ * an application can keep the internal topics that it created under the classic protocol.
  */
 import type { streamsStatusCodes } from '../../../wire/messages/streams-group-heartbeat.ts'
 import {
@@ -20,9 +20,9 @@ export interface Status {
 
 export interface SubtopologyTasks {
   readonly count: number
-  /** It has a changelog topic, so a standby task has state to keep. */
+  /** Whether the subtopology has a changelog topic, so that a standby task has state to keep. */
   readonly isStateful: boolean
-  /** The topics that it consumes, with their partition counts. */
+  /** The topics that the subtopology consumes, with their partition counts. */
   readonly inputs: ReadonlyMap<string, number>
 }
 
@@ -46,7 +46,8 @@ export function layOut(topology: Topology, partitionsOf: PartitionsOf): Layout {
   const needed = repartitionCounts(topology, topic => partitionsOf(topic) ?? 0)
   const countOf = (topic: string) => partitionsOf(topic) ?? needed.get(topic) ?? 0
   for (const { sources, repartitions } of subtopologies.flatMap(copartitionedTopics)) {
-    // The counts of source topics and those that the application set are given; the other topics adapt.
+    // The partition counts of source topics and those that the application set are fixed; the other topics adapt to
+    // them.
     const given = new Map(sources.map(topic => [topic, countOf(topic)]))
     for (const { name, partitions } of repartitions) if (partitions > 0) given.set(name, partitions)
     if (new Set(given.values()).size > 1) {
@@ -85,7 +86,7 @@ function notReady(code: Status['code'], detail: string): Layout {
 
 const listedMax = 5
 
-/** The first few, for a message that every heartbeat repeats. */
+/** Lists only the first few items, because every heartbeat response repeats the message. */
 export function listed(items: readonly string[]): string {
   const first = items.toSorted().slice(0, listedMax).join(', ')
   return items.length > listedMax ? `${first} and ${items.length - listedMax} more` : first

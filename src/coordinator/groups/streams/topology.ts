@@ -1,6 +1,6 @@
 /**
- * The topology of a Kafka Streams application, as its members send it: subtopologies with the topics that they read and write.
- * This file has what can be said without looking at the cluster's topics; `topology-layout.ts` has the rest.
+ * The topology of a Kafka Streams application, as its members send it: subtopologies with the topics that they read and
+ * write. This file has the logic that does not depend on the cluster's topics; `topology-layout.ts` has the rest.
  */
 import type { StreamsGroupHeartbeatRequest } from '../../../wire/messages/streams-group-heartbeat.ts'
 
@@ -13,7 +13,7 @@ export function inputsOf({ sourceTopics, repartitionSourceTopics }: Subtopology)
   return [...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)]
 }
 
-/** Every topic that the subtopologies name, once. */
+/** Every topic that the subtopologies name, without duplicates. */
 export function topicsOf(
   subtopologies: readonly Omit<Subtopology, 'sourceTopicRegex' | 'copartitionGroups'>[],
 ): string[] {
@@ -78,7 +78,7 @@ export function largest(counts: readonly number[]): number {
   return counts.reduce((max, count) => Math.max(max, count), 0)
 }
 
-/** Why no set of topics could make this topology work, as a sentence; null if it is valid. */
+/** Returns a sentence that says why the topology is invalid whichever topics exist, or null if it is valid. */
 export function topologyProblem(topology: Topology): string | null {
   const ids = new Set<string>()
   // One reader for each topic also bounds the number of tasks by the number of partitions in the cluster.
@@ -118,7 +118,7 @@ function subtopologyProblem(subtopology: Subtopology): string | null {
   return null
 }
 
-/** Whether two valid topologies are the same. Clients build their lists from hash maps, so the order means nothing. */
+/** Whether two valid topologies are the same. Order is ignored, because clients build their lists from hash maps. */
 export function isSameTopology(a: Topology, b: Topology): boolean {
   return a.epoch === b.epoch && canonical(a) === canonical(b)
 }

@@ -26,7 +26,7 @@ export function aclRow(acl: Acl): AclRow {
 const nameOf = (numbers: Numbers, number: number) =>
   written(Object.keys(numbers).find(name => numbers[name] === number) ?? '')
 
-/** An ACL as it is written, so that one which Kafka's tools have created can be deleted whatever its host is. */
+/** Parses an ACL without validating its host, so that any ACL created by Kafka's tools can be deleted. */
 export function aclIn(value: unknown, at: string): Acl {
   const given = objectIn(value, at, fields)
   return {
@@ -52,7 +52,7 @@ export function principalIn(value: unknown, field: string): string {
   return writtenPrincipal(name)
 }
 
-/** As the authorizer spells a client's address. */
+/** Parses an IP address, and normalizes it to the authorizer's format for client addresses. */
 export function addressIn(value: unknown, field: string): string {
   const address = textIn(value, field)
   if (isIP(address) === 0) throw wrongField(field, 'must be one IP address')

@@ -195,7 +195,7 @@ async function deleteUser({ gateway, name, body }: WriteCall): Promise<Reply> {
   return { status: 200, body: {} }
 }
 
-/** Refuses the names that could not log in here. As the first user, such a name would lock its creator out. */
+/** Rejects names that could not log in over HTTP. As the first user, such a name would lock out its creator. */
 function newNameIn(value: unknown): string {
   const name = textIn(value, 'name')
   if (name === '' || name.length > nameCharsMax) throw wrongField('name', `must have 1 to ${nameCharsMax} characters`)
@@ -273,7 +273,7 @@ async function decide({ gateway }: Seen, { query }: ReadCall): Promise<AclDecisi
     operation: numberNamed(singleOperations, given.operation, 'operation'),
     resourceType,
     resourceName: resourceType === resourceTypes.CLUSTER ? clusterResource : textIn(given.resourceName, 'resourceName'),
-    // Only the ACLs for all addresses match this one.
+    // With `*` as the host, only the ACLs for all hosts match.
     host: given.host === undefined ? '*' : addressIn(given.host, 'host'),
   }
   const { isAllowed, by } = orThrow(await admin.explainAccess(gateway(), question)).decision

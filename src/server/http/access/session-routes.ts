@@ -29,7 +29,7 @@ const sentence = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(
 
 export async function logIn({ caller, sessions, body }: WriteCall): Promise<Reply> {
   objectIn(body, 'the body', [])
-  // A session that could begin another would never expire.
+  // Require real credentials. If a session could start another session, it would never expire.
   if (caller.authentication !== 'header' || caller.proof === null) {
     const hint = 'send a password or a token in the Authorization header; a node without users needs no session'
     throw new HttpProblem('BAD_REQUEST', 'the request has no credentials to begin a session with', hint)

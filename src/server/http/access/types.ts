@@ -80,7 +80,7 @@ export type AclDecision = TypeOf<typeof decision>
 export const decision = object({
   allowed: boolean(),
   reason: oneOf(['not-enforced', 'super-user', 'acl', 'no-matching-acl', 'resource-without-acls']),
-  /** The one that decides, if the reason is `acl`. */
+  /** The deciding ACL, if `reason` is `acl`. */
   acl: nullable(acl),
 })
 

@@ -43,7 +43,7 @@ export async function describeChain(seen: Seen, { query }: ReadCall): Promise<Ch
     total: rows.length,
     skipped: from,
     partitions: page.flatMap((row, i) => {
-      // What the leader said before a roll is not about the segment that is open now.
+      // If the partition has rolled since the leader reported, the report does not describe the current open segment.
       const hasRolled = engine.node.metadata.partition(row.partition)?.chain.at(-1)?.id !== openIds[i]
       return chainOf(engine, row, views[i] ?? row.partition, hasRolled, segmentsMax) ?? []
     }),
@@ -80,7 +80,8 @@ function chainOf(
     const isKnown = isOfLeader || replicas.some(({ nodeId }) => nodeId === engine.nodeId)
     return isKnown ? ((hasRolled ? partition : view).segments().at(-1)?.bytes ?? null) : null
   }
-  // The newest sealed segment outlives the log start, for its producer state.
+  // The chain keeps its newest sealed segment even below the log start offset, for its producer state. Leave that one
+  // out.
   const retained = record.chain.filter(({ end }) => end === null || end > record.logStartOffset)
   const older = retained.slice(0, -segmentsMax)
   return {
@@ -107,7 +108,7 @@ function segmentOf({ node }: Engine, segment: Segment, bytes: number | null): Ch
     )
     .map(({ nodeId }) => nodeId)
     .sort((a, b) => a - b)
-  // The store has a diskless segment from its first record on, in the journal. A disk has only a cache of it.
+  // A diskless segment is in the object store's journal from its first record on. A local disk only caches it.
   const place = isStored(segment) ? 'store' : placeOf(segment)
   const reason = sealReason === 'none' ? null : sealReason
   return { id, base, end, bytes, state, writer, epoch, createdAtMs, sealReason: reason, place, replicas }

@@ -1,4 +1,4 @@
-/** What only each node knows of itself, and the drain of a node. */
+/** Routes for the facts that only each node knows about itself, and for draining a node. */
 
 import type { NodeId } from '../../../base/ids.ts'
 import { nodeFactsApi } from '../../../broker/activity/messages.ts'

@@ -1,4 +1,7 @@
-/** What the overview shows: health and the last hour of what the caller may see, and how clients connect. */
+/**
+ * The data for the console's overview: health and the last hour's history of the topics that the caller may describe,
+ * and how clients connect.
+ */
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +21,7 @@ import type { Seen } from '../subject.ts'
 import { maySeeCluster, selectTopics } from './selection.ts'
 import type { Health, History, Listeners, Rates } from './types.ts'
 
-/** So many topics and partitions may be named in the messages. */
+/** The most topics and partitions that a message names. */
 const namedMax = 3
 
 export async function describeHealth(seen: Seen, { query }: ReadCall): Promise<Health> {
@@ -45,7 +48,10 @@ export async function describeHealth(seen: Seen, { query }: ReadCall): Promise<H
   }
 }
 
-/** These follow from the given topics alone, or say that the report may be old. */
+/**
+ * The problems shown to a caller who may not describe the cluster. They follow from the caller's topics alone, or say
+ * that the report may be stale.
+ */
 const ofPartitions: ReadonlySet<ClusterProblem['code']> = new Set([
   'NO_QUORUM',
   'RECORDS_LOST',
@@ -71,7 +77,8 @@ export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<
   const { topic } = parametersIn(query, ['topic'])
   const topics = selectTopics(seen, topic)
   const [engine, gateway] = [seen.engine(), seen.gateway()]
-  // The totals include deleted topics, of which ACLs may have hidden some.
+  // Cluster totals are only for a caller who may see everything. They include deleted topics, some of which ACLs may
+  // have hidden.
   const seesAll =
     topic === undefined && maySeeCluster(seen) && topics.length === engine.topics().filter(one => !one.internal).length
   const { fromMs, points, missing, current } = await clusterHistory(seen.broker().activity, {

@@ -93,7 +93,7 @@ export const clusterRoutes: Routes = {
     summary: 'Whether a node can be drained',
     description: 'Needs ALTER on the cluster.',
     response: schemas.drainPreview,
-    // Its refusal names topics, as that of the drain does.
+    // The preview needs the same permission as the drain, because its refusal names topics too.
     rule: accessRules.unregisterBroker,
     run: previewDrain,
   }),

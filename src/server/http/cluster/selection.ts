@@ -1,4 +1,4 @@
-/** What the caller of these routes may see. */
+/** Which topics and cluster details the caller of these routes may see. */
 import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
 import { HttpProblem } from '../problem.ts'
@@ -8,7 +8,7 @@ export const clusterRule = accessRules.describeLogDirs
 
 export const maySeeCluster = ({ gateway }: Seen) => gateway().refusal(clusterRule, clusterResource) === null
 
-/** The named topic; without a name, all that the caller may describe, except the internal ones. */
+/** Returns the named topic. Without a name, returns all topics that the caller may describe, except internal ones. */
 export function selectTopics({ see }: Seen, name: string | undefined): readonly Topic[] {
   const overview = see()
   if (name === undefined) return overview.topics().filter(({ internal }) => !internal)

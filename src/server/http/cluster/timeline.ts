@@ -1,4 +1,4 @@
-/** What happened to the caller's topics and, for a caller who may describe the cluster, to the nodes. */
+/** The timeline of events in the caller's topics. It includes node events if the caller may describe the cluster. */
 
 import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-events.ts'
 import { nodeEventsApi } from '../../../broker/activity/messages.ts'
@@ -33,7 +33,10 @@ export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise
   return { events: newest.sort((a, b) => a.atMs - b.atMs).reverse() }
 }
 
-/** A failover begins when the connections break, and the node counts as down when its lease is over, a few seconds later. */
+/**
+ * Dates a node's `down` event at the failover that it caused. A failover begins when the connections break, but the
+ * node counts as down only when its lease expires a few seconds later.
+ */
 function timeOf({ kind, nodeId, atMs }: NodeEvent, seals: readonly ChainEvent[]): number {
   const isCause = (seal: ChainEvent) =>
     seal.kind === 'failover' && seal.from === nodeId && seal.atMs <= atMs && atMs - seal.atMs < leaseMsMax
@@ -42,7 +45,7 @@ function timeOf({ kind, nodeId, atMs }: NodeEvent, seals: readonly ChainEvent[])
 
 async function nodeEvents({ broker }: Seen): Promise<NodeEvent[]> {
   const replies = await broker().activity.askAll(nodeEventsApi, {})
-  // A later release may know more kinds.
+  // A node that runs a later release may report unknown kinds.
   const isKnown = (event: { readonly kind: string }): event is NodeEvent =>
     nodeEventKinds.some(kind => kind === event.kind)
   return mergeEvents(

@@ -15,7 +15,7 @@ import {
   type TypeOf,
 } from '../../../base/json-schema.ts'
 
-/** Of each kind, so that frequent rolls do not push a failover out. */
+/** The limit applies to each kind of event, so that frequent rolls do not push out a failover. */
 export const eventsOfKindMax = 30
 export const costliestMax = 10
 

@@ -11,7 +11,7 @@ export interface ConsoleFile {
   readonly type: string
   readonly etag: string
   readonly plain: Buffer
-  /** Null where compression gains nothing. */
+  /** Null if compression saves too little. */
   readonly gzipped: Buffer | null
 }
 
@@ -28,7 +28,7 @@ const types: Readonly<Record<string, string>> = {
 
 let loaded: Promise<ReadonlyMap<string, ConsoleFile>> | null = null
 
-/** By name. After a failure, the next call tries again. */
+/** Returns the files by name. After a failure, the next call tries again. */
 export function consoleFiles(): Promise<ReadonlyMap<string, ConsoleFile>> {
   loaded ??= load().catch(error => {
     loaded = null
@@ -48,7 +48,7 @@ async function readBuilt(): Promise<Contents> {
   return Promise.all(names.map(async name => [name, await readFile(join(folder, name))] as const))
 }
 
-/** In a process of its own, so that the bundler's memory does not stay with the broker. */
+/** Runs the bundler in a child process, so that its memory does not stay in the broker. */
 async function buildFromSources(): Promise<Contents> {
   const script = join(packageFolder(), 'scripts', 'console.mjs')
   const { stdout } = await promisify(execFile)(process.execPath, [script, '--print'], { maxBuffer: 16 << 20 })
@@ -60,7 +60,7 @@ async function fileOf(name: string, plain: Buffer): Promise<ConsoleFile> {
   const gzipped = await promisify(gzip)(plain)
   return {
     type: types[extname(name)] ?? 'application/octet-stream',
-    // Weak, because it stands for both encodings.
+    // A weak ETag, because the plain and the gzipped encoding share it.
     etag: `W/"${createHash('sha256').update(plain).digest('base64url').slice(0, 22)}"`,
     plain,
     gzipped: gzipped.length < plain.length * 0.9 ? gzipped : null,

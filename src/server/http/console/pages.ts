@@ -1,6 +1,6 @@
 /**
- * Serves the browser console: its page at `/` for clients that prefer HTML, and its files below `/console/`. They hold no data, so
- * they need no login, and a node that is not ready serves them too: the page then says why.
+ * Serves the browser console: its page at `/` for clients that prefer HTML, and its files below `/console/`. They hold
+ * no data, so they need no authentication. A node that is not ready serves them too, and the page then shows why.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RateLimitedLog } from '../../logging/log.ts'
@@ -30,7 +30,7 @@ const commonHeaders = {
   'x-frame-options': 'DENY',
   'referrer-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
-  // The browser keeps the files, and asks each time whether they are current: an upgrade shows at the next reload.
+  // The browser caches the files but revalidates them each time, so an upgrade shows at the next reload.
   'cache-control': 'no-cache',
   vary: 'accept, accept-encoding',
 }

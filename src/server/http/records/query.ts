@@ -1,12 +1,12 @@
-/** Reads the query of the routes for records. */
+/** Parses the query parameters of the record routes. */
 import type { Selection } from '../../../broker/gateway/browse/selection.ts'
 import { type Search, searchFields } from '../../../io/record-scan.ts'
 import { choiceIn, integerIn, wrongQuery } from '../query.ts'
 
 export const searchCharsMax = 1_000
-/** More than any topic has; it bounds the list that a range becomes. */
+/** More partitions than any topic has. It bounds the list that a range expands to. */
 const partitionMax = 200_000
-/** Of an offset or a time. It leaves room to add to them. */
+/** The maximum offset or timestamp. It is low enough that adding to it stays exact. */
 export const placeMax = 1e15 - 1
 
 export const selectionParameters = [

@@ -21,7 +21,7 @@ import { Turns } from './turns.ts'
 const pageLimit = { byDefault: 50, max: 500 }
 const recordPreviewBytes = 256 * 1024
 const quotaWaitMsMax = 5_000
-/** Each holds a few MiB, or one large record, for as long as its client takes. */
+/** The limit on concurrent downloads. Each holds a few MiB, or one large record, until its client has read it. */
 const downloadsMax = 8
 
 const selectionQuery = {
@@ -108,7 +108,7 @@ async function listRecords(seen: Seen, { params, query, signal }: ReadCall) {
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
     return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit })
   })
-  // A page that the node's stop has cut short would blame its partitions.
+  // If shutdown interrupted the read, the page would wrongly report its partitions as unavailable.
   if (signal().aborted) throw new HttpProblem('UNAVAILABLE', 'the node is stopping', 'try again, at any node')
   return page
 }
@@ -158,7 +158,10 @@ async function exportRecords(seen: Seen, { params, query, signal }: ReadCall): P
   return download(seen, type, `${params.name}.${ending}`, chunks())
 }
 
-/** A scan of nothing, so that a wrong pattern is refused also where there is no record, and before an export begins. */
+/**
+ * Validates a search pattern by scanning zero records. An invalid pattern is then rejected even if there are no
+ * records, and before an export begins.
+ */
 async function searchRefusal(gateway: Door, topic: string, search: Search | null): Promise<Refused | null> {
   if (search?.isPattern !== true || gateway.readable(topic).error !== 'NONE') return null
   const done = await gateway.scanRecords({
@@ -178,7 +181,10 @@ function limitsOf(seen: Seen) {
   return found
 }
 
-/** Waits for the client's fetch quota first, so that a throttled client keeps no turn from others. */
+/**
+ * Runs `work` in one of the limited read slots. It waits for the client's fetch quota first, so that a throttled client
+ * does not occupy a slot.
+ */
 async function inTurn<T>(seen: Seen, work: (gateway: Door) => Promise<Done<T>>) {
   const gateway = seen.gateway()
   const owedMs = gateway.owedMs(['consumer_byte_rate'])

@@ -1,4 +1,7 @@
-/** Lets a few requests read records at a time, and the others wait in order. That bounds their memory and their share of the disk. */
+/**
+ * Limits how many requests read records at once, and queues the others in order. That bounds their memory and their
+ * share of the disk.
+ */
 import { HttpProblem } from '../problem.ts'
 
 export class Turns {
@@ -11,7 +14,10 @@ export class Turns {
     this.#waitingMax = waitingMax
   }
 
-  /** Throws `HttpProblem` when too many wait. Work that was admitted before, as the steps of an export, is never refused. */
+  /**
+   * Throws `HttpProblem` if the queue is full. Work that was already admitted, such as the next step of an export, is
+   * never refused.
+   */
   async run<T>(work: () => Promise<T>, isAdmitted = false): Promise<T> {
     if (this.#free > 0) this.#free--
     else if (isAdmitted || this.#waiting.length < this.#waitingMax)

@@ -1,4 +1,4 @@
-/** Assembles the OpenAPI 3.1 document from the subjects' descriptions of their routes. */
+/** Assembles the OpenAPI 3.1 document from the route descriptions of each API area. */
 import { isDeepStrictEqual } from 'node:util'
 import { invariant } from '../../../base/invariant.ts'
 import { named, object, oneOf, type Schema, string } from '../../../base/json-schema.ts'
@@ -24,7 +24,7 @@ const securitySchemes = {
   certificate: { type: 'mutualTLS' },
 }
 
-/** `subjects` by the tag that their operations get. */
+/** The keys of `subjects` become the tags of their operations. */
 export function openApiDocument(subjects: Readonly<Record<string, Routes>>): Readonly<Record<string, unknown>> {
   const paths: Record<string, Record<string, object>> = {}
   for (const [tag, operations] of Object.entries(subjects)) {
@@ -43,7 +43,7 @@ export function openApiDocument(subjects: Readonly<Record<string, Routes>>): Rea
       description: 'The HTTP API of a tidelog node. Later releases may add routes and fields. See docs/http.md.',
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
-    // The empty requirement is that of a node without users.
+    // The empty security requirement covers a node without users.
     security: [{}, ...Object.keys(securitySchemes).map(name => ({ [name]: [] }))],
     tags: Object.keys(subjects).map(name => ({ name })),
     paths: withReferences(paths, schemas),

@@ -1,6 +1,6 @@
 /**
- * Finds the route of a request that may change something. The routes of queues are known from the start, so that producers and
- * workers never wait for code to load. The others are loaded by the first request that could be for one.
+ * Finds the route of a request that may change something. The queue routes are loaded from the start, so that producers
+ * and workers never wait for code to load. The others are loaded by the first request that could match one.
  */
 import type { WriteRoute } from '../route.ts'
 import type { Router } from '../router.ts'

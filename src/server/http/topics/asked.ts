@@ -1,4 +1,4 @@
-/** Reads the queries and bodies of the routes for topics and groups, and turns the gateway's refusals into responses. */
+/** Parses the queries and bodies of the routes for topics and groups, and turns the gateway's errors into responses. */
 import type { Target } from '../../../broker/gateway/admin/types.ts'
 import type { Done } from '../../../broker/gateway/outcomes.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../broker/gateway/refusal-kinds.ts'
@@ -40,7 +40,7 @@ export function wholeIn(value: unknown, field: string, min: number, max = Number
   return number
 }
 
-/** Null must be written out: a forgotten field must not reset a config. */
+/** Null must be given explicitly, so that a forgotten field does not reset a config. */
 export const textOrNullIn = (value: unknown, field: string) => (value === null ? null : textIn(value, field))
 
 type Refusal = readonly [ProblemCode, hint: string]
@@ -60,7 +60,7 @@ const byKind: Partial<Readonly<Record<RefusalKind, Refusal>>> = {
   failed: ['FAILED', "see the broker's log"],
 }
 
-/** What the gateway returned, without `error`. Throws its refusal. */
+/** Returns the gateway's result without `error`. Throws `HttpProblem` if the gateway returned an error. */
 export async function resultOf<T extends object>(work: Promise<Done<T>>): Promise<Omit<T, 'error'>> {
   const outcome = await work
   if (outcome.error === 'NONE') {

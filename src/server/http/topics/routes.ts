@@ -1,4 +1,7 @@
-/** The routes that show and change topics, groups and queues. A preview is a GET, and its response is what the change takes. */
+/**
+ * The routes that show and change topics, groups and queues. A preview is a GET, and its response serves as the request
+ * body of the change.
+ */
 
 import { array, boolean, integer, map, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'

@@ -1,4 +1,4 @@
-/** The rows of the console's lists of topics and groups, and the head of each one's page. */
+/** The rows of the console's topic and group lists, and the summary at the top of each topic's or group's page. */
 import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
@@ -38,9 +38,9 @@ export const topicOrders = bothWays([
 export const groupOrders = bothWays(['name', 'members', 'lag', 'lagSeconds'])
 export const groupKinds = ['all', 'consumers', 'queues'] as const
 
-/** Of the groups in a topic's row, and of the topics in a group's. */
+/** The most groups named in a topic's row, and the most topics named in a group's row. */
 const namedInRowMax = 3
-/** Partitions that are summed up without a pause. */
+/** The number of partitions summed up before yielding to the event loop. */
 const stepMax = 500
 
 export function lagPartsOf(seen: Seen): LagParts {
@@ -56,7 +56,7 @@ export async function listTopics(seen: Seen, given: Query): Promise<TopicSummari
     .see()
     .topics()
     .filter(({ name, internal }) => (withInternal || !internal) && matches(name))
-  // In order of name, only the page has to be summed up.
+  // When sorting by name, only the topics on the page need to be summarized.
   const isByName = order === 'name' || order === '-name'
   const { rows, groupsComplete } = await summarize(
     seen,
@@ -167,7 +167,7 @@ async function summarize(seen: Seen, topics: readonly Topic[], acceptsRecent: bo
 
 const noActivity = { recordsInPerSecond: null, bytesInPerSecond: null, bytesOutPerSecond: null, lastWriteMs: null }
 
-/** By topic. */
+/** The consumer groups and their lag, by topic. */
 async function readersOf(seen: Seen, acceptsRecent: boolean) {
   const { isComplete, groups } = await seen.see().allGroups()
   const lags = await lagsOf(seen, groups, acceptsRecent)
@@ -194,7 +194,7 @@ function lagsOf(seen: Seen, listed: readonly ListedGroup[], acceptsRecent: boole
 
 const isReported = ({ members }: GroupLag) => members !== null
 
-/** The group with its lag in that topic alone; null if it does not read the topic. */
+/** Restricts a group's lag to one topic. Returns null if the group does not read that topic. */
 function inTopic(group: GroupLag, name: string): GroupLag | null {
   const one = group.topics.find(({ topic }) => topic === name)
   return one === undefined ? null : { ...group, topics: [one], lag: one.lag, lagSeconds: one.lagSeconds }
@@ -205,7 +205,7 @@ function groupRow(group: GroupLag): GroupSummaries['groups'][number] {
   return { ...group, topics, topicCount: group.topics.length }
 }
 
-/** A minus before the name sorts downwards. */
+/** Each sort key, and its descending form with a leading minus. */
 function bothWays<const Name extends string>(names: readonly Name[]): readonly (Name | `-${Name}`)[] {
   return names.flatMap(name => [name, `-${name}` as const])
 }
@@ -213,7 +213,7 @@ function bothWays<const Name extends string>(names: readonly Name[]): readonly (
 const byName = <T>(ascending: readonly T[], order: 'name' | '-name') =>
   order === 'name' ? ascending : ascending.toReversed()
 
-/** Unknown figures come last either way. */
+/** A comparator for a numeric field. Null values sort last in both directions. */
 function byFigure<Name extends string>(order: Name | `-${Name}`) {
   const [name, sign] = order.startsWith('-') ? [order.slice(1) as Name, -1] : [order as Name, 1]
   return ({ [name]: a }: Record<Name, number | null>, { [name]: b }: Record<Name, number | null>) =>

@@ -1,4 +1,4 @@
-/** The JSON body of a request. Its bytes count against the memory for requests from their arrival until `release`. */
+/** The JSON body of a request. Its bytes count against the request memory budget from their arrival until `release`. */
 import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
 import { bodyBytesMax } from '../../../wire/json-bytes.ts'
@@ -6,7 +6,7 @@ import type { BudgetMember, RequestBudget } from '../../net/request-budget.ts'
 import { HttpProblem } from '../problem.ts'
 import { bodyTooLarge } from '../write-guard.ts'
 
-/** Parsed, a body of empty objects takes twenty times its size. */
+/** Limits the number of JSON values, because a body of empty objects takes twenty times its size once parsed. */
 const valuesMax = 200_000
 
 export class Body implements BudgetMember {
@@ -38,7 +38,7 @@ export class Body implements BudgetMember {
     if (this.#isReading) this.#request.socket.destroy()
   }
 
-  /** False if the client has gone. */
+  /** Reads the whole body. Resolves to false if the client disconnects first. */
   read(): Promise<boolean> {
     const request = this.#request
     if (request.destroyed) return Promise.resolve(false)
@@ -92,7 +92,7 @@ export class Body implements BudgetMember {
 
 const [quote, backslash, comma, bracket, brace] = [0x22, 0x5c, 0x2c, 0x5b, 0x7b]
 
-/** The commas and opening brackets outside of strings. */
+/** Estimates the number of JSON values by counting commas and opening brackets outside strings. */
 function countValues(bytes: Buffer): number {
   let count = 0
   let isInString = false

@@ -1,4 +1,7 @@
-/** The log of what HTTP clients change: one line for each request, with its user. The line has names and counts, and never a body. */
+/**
+ * The audit log of changes made over HTTP: one line for each request, with its user. A line has names and counts, but
+ * never the request body.
+ */
 
 import type { IncomingMessage } from 'node:http'
 import type { Clock } from '../../../io/clock.ts'
@@ -35,12 +38,12 @@ export class ChangeLog {
       client: caller.clientHost.slice(1),
       action,
       status,
-      // Apart, so that no route's field can replace the user or a field of the log.
+      // Nested, so that a route's fields cannot overwrite the user or the logger's own fields.
       about: Object.fromEntries(about.map(([name, value]) => [name, shortened(value)])),
     }
     if (status < 400) this.#log.info(fields, action)
     else if (status === 403) this.#denials.warn(action, fields, `${action}: denied`)
-    // Any other refusal has changed nothing.
+    // Other errors are logged only if the request may have changed something.
     else if (status >= 500 || logged !== undefined)
       this.#log.info(fields, `${action}: failed, but may have had an effect`)
   }

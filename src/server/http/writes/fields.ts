@@ -1,4 +1,4 @@
-/** Reads the fields of a JSON body. Each refusal names the field, as in `records[3].key`. */
+/** Parses the fields of a JSON body. Each error names the field, as in `records[3].key`. */
 import { isUtf8 } from 'node:buffer'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
 import { HttpProblem } from '../problem.ts'
@@ -7,7 +7,7 @@ export function wrongField(field: string, problem: string): HttpProblem {
   return new HttpProblem('BAD_REQUEST', `${field} ${problem}`, 'see docs/http.md')
 }
 
-/** An unknown field is refused: a misspelt `delayMs` must not deliver a record at once. */
+/** An unknown field is rejected, so that a misspelt `delayMs` does not deliver a record at once. */
 export function objectIn<Name extends string>(
   value: unknown,
   field: string,
@@ -51,12 +51,12 @@ export function bytesIn(value: unknown, field: string): Buffer | null {
     throw wrongField(field, 'must be a string, {"base64": "…"} or null; write a JSON value as a string')
   }
   const bytes = Buffer.from(base64, 'base64')
-  // The decoder skips what it does not understand.
+  // Check the decoded length, because Node's decoder silently skips invalid characters.
   if (Math.ceil((bytes.length * 4) / 3) === base64.length - paddingOf(base64)) return bytes
   throw wrongField(field, 'is not valid base64')
 }
 
-/** An object, or pairs where a name comes twice. */
+/** Accepts an object, or an array of pairs, which allows a header name to repeat. */
 export function headersIn(value: unknown, field: string): (readonly [string, Buffer | null])[] {
   if (typeof value !== 'object' || value === null) throw wrongField(field, 'must be an object or an array of pairs')
   return (Array.isArray(value) ? value : Object.entries(value)).map((pair: unknown) => {

@@ -1,4 +1,4 @@
-/** The routes that produce records and work on queues. Their shapes are promised in docs/http.md. */
+/** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
 import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
@@ -22,7 +22,7 @@ export const queueHandlers = {
 } satisfies Readonly<Record<string, WriteRoute>>
 
 const recordsMax = 10_000
-/** A longer wait is cut short: the user's credentials and ACLs are checked again with the next request. */
+/** A longer wait is capped, so that the client's credentials and ACLs are checked again with its next request. */
 const waitMsMax = 30_000
 const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs'] as const
 const acknowledgementFields = ['receipt', 'type', 'delayMs'] as const

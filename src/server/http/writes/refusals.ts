@@ -19,7 +19,7 @@ export function problemOf({ error, message }: Refused): Problem {
   return problem(code, code === 'UNAVAILABLE' ? message.replace(/; try again\.$/, '.') : message, hint)
 }
 
-/** `more` has the outcome of each record, where some have succeeded. */
+/** Builds an error reply. `more` adds the outcome of each record if the request partly succeeded. */
 export function refusedReply(refused: Refused, more: object = {}): Reply {
   const refusal = problemOf(refused)
   return { status: problemStatus[refusal.code], body: { ...refusal, ...more } }

@@ -1,6 +1,6 @@
 /**
- * Serves the routes that change something. These are clients like those of the Kafka port: they share its limits for connections and
- * memory, and only their quotas slow them.
+ * Serves the routes that change something. Their clients are treated like those of the Kafka port: they share its
+ * connection and memory limits, and are throttled only by their quotas.
  *
  *     guard (server.ts) → authenticate → count the connection → wait for quotas → read the body → run the route → log → respond
  */
@@ -25,14 +25,14 @@ import type { ChangeLog } from './change-log.ts'
 
 export interface WriteServiceParts {
   readonly subject: Subject
-  /** Shared with the routes that read. */
+  /** Shared with the read routes. */
   readonly waits: Waits
-  /** Runs work when the broker is not being replaced. */
+  /** Runs `work`, but not while the broker is being replaced. */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
   readonly callers: Callers
   readonly changes: ChangeLog
   readonly limits: SharedLimits
-  /** From now on the HTTP port's own limit of connections does not apply to this one. */
+  /** Called to exempt a connection from the HTTP port's own connection limit. */
   readonly onAdmitted: (socket: Socket) => void
   readonly clock: Clock
   readonly onFault: (error: unknown, path: string) => void
@@ -52,7 +52,8 @@ export class WriteService implements Writes {
   }
 
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void {
-    // A connection is silent while its request waits. Only one that does not take its response has stalled.
+    // A connection is idle while its request waits, so ignore that timeout. Close it only if the client does not read
+    // its response.
     response.on('timeout', () => response.headersSent && request.socket.destroy())
     const serving = this.#serve(request, response, found)
       .catch(error => {
@@ -93,7 +94,7 @@ export class WriteService implements Writes {
     const change = { request, caller, route, params }
     try {
       if (!(await body.read())) return
-      // The body may have taken seconds to arrive.
+      // Check the credentials again, because the body may have taken seconds to arrive.
       callers.confirm(caller)
       const reply = await pass(() => {
         const gateway = this.#gateways.of(subject.broker(), caller)
@@ -109,7 +110,7 @@ export class WriteService implements Writes {
             bodyBytes: body.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
             signal: () => {
-              // A request that waits must not keep memory from producers.
+              // A waiting request must not hold memory that producers need.
               body.release()
               return this.#signalOf(request.socket, caller, ends)
             },
@@ -128,7 +129,7 @@ export class WriteService implements Writes {
     }
   }
 
-  /** A user that was deleted during the wait gets no records; they go back to their queue. */
+  /** A user who was deleted during the wait gets no records. They are returned to their queue. */
   #confirmAfterWait(caller: HttpCaller, { onUnsent }: Reply): void {
     try {
       this.#parts.callers.confirm(caller)
@@ -156,7 +157,7 @@ export class WriteService implements Writes {
     throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
   }
 
-  /** Adds to `ends` what is to be done when the request is over. */
+  /** Creates the abort signal of a waiting request, and adds its cleanup to `ends`. */
   #signalOf(socket: Socket, caller: HttpCaller, ends: (() => void)[]): AbortSignal {
     const wait = this.#parts.waits.begin(() => this.#parts.callers.isValid(caller))
     const abort = () => wait.abort()
@@ -178,7 +179,7 @@ export class WriteService implements Writes {
     }
     const bytes = answer(request, response, status, body)
     responses.charge(bytes)
-    // A response that waits behind another gets no event of its own when the connection closes.
+    // Also listen on the socket: a response queued behind another gets no event when the connection closes.
     const settle = (isSent: boolean) => {
       response.off('finish', onSent)
       socket.off('close', onClosed)

@@ -1,9 +1,10 @@
 /**
- * The planted bugs that the cluster simulation must find: those of the exhaustive search that it finds too, and those that need
- * time, load, many nodes or clients. Each changes one rule of a core (now and then two, where one guards the other) by its text.
+ * The planted bugs that the cluster simulation must find. Some are shared with the exhaustive search; the others need
+ * time, load, many nodes or clients. Each edits the source text of one rule of a core, or of two rules where one backs
+ * up the other.
  *
- * `seed` found it when the list was last gone through, and is tried first; `seedsMax` leaves room for the seeds to come to mean
- * other runs as the cores move on.
+ * `seed` found the bug when the list was last checked, and is tried first. Up to `seedsMax` seeds are tried, because a
+ * seed produces a different run once the cores change.
  */
 
 import type { Edit } from '../../single/mutant.ts'
@@ -14,7 +15,7 @@ import { roleMutants } from './role-mutants.ts'
 const seedsMax = 100
 
 export const clusterMutants: readonly ClusterMutant[] = [
-  // ── those of the search
+  // ── shared with the exhaustive search
   searched('elections', 'votes twice in a term', 25),
   searched('elections', 'forgets to write its vote', 12),
   searched('elections', 'votes without a look at the log', 15),
@@ -173,7 +174,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
       "else if (typeof taken === 'string') sendRecoveryAck(turn, local, false)",
     ),
   ]),
-  // ── copies of sealed segments
+  // ── replicas of sealed segments
   planted('rivals', 'counts a copy before it is durable', 29, [
     chain(
       'repair.ts',
@@ -220,7 +221,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'deletes a segment of which a part is wanted', 3, [
     meta('chain-changes.ts', 'segment.end <= logStartOffset', 'segment.base < logStartOffset'),
   ]),
-  // ── the archive
+  // ── tiered storage
   planted('archived', 'releases what the archive does not have whole', 1, [
     meta(
       'archived-segments.ts',
@@ -245,7 +246,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
       '(segment.complete ?? []).length > 0',
     ),
   ]),
-  // ── the record
+  // ── partition metadata
   planted('close', 'gives the next segment the epoch of the one before', 2, [
     meta(
       'chain-changes.ts',
@@ -283,7 +284,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'applies commands with the own clock', 3, [
     meta('chain-changes.ts', 'createdAtMs: nowMs,', 'createdAtMs: nowMs + Math.floor(Math.random() * 3),'),
   ]),
-  // ── leases and orders
+  // ── leases and controller orders
   planted('clocks-drift-within-bound', 'ends a lease as early as its holder may', 3, [
     meta(
       'control/liveness.ts',
@@ -391,7 +392,7 @@ function planted(scenario: string, name: string, seed: number, edits: readonly E
   return { name, scenario, seed, seedsMax, edits }
 }
 
-/** One of the search's (../search), by its name. */
+/** Refers by name to a planted bug of the exhaustive search (src/sim/search). */
 function searched(scenario: string, name: string, seed: number): ClusterMutant {
   return { name, scenario, seed, seedsMax, edits: null }
 }

@@ -3,10 +3,10 @@ import type { Edit } from '../../single/mutant.ts'
 
 export interface ClusterMutant {
   readonly name: string
-  /** Where it is looked for. */
+  /** The scenario that runs against the bug. */
   readonly scenario: string
   readonly seed: number
   readonly seedsMax: number
-  /** Null: those of the planted bug of the search that has this name. */
+  /** If null, the edits are those of the search's planted bug with the same name. */
   readonly edits: readonly Edit[] | null
 }

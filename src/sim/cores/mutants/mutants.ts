@@ -1,4 +1,7 @@
-/** Planted bugs of the cores, and whether the cluster simulation finds them. How they are planted: ../mutants.ts. */
+/**
+ * Checks whether the cluster simulation finds the planted bugs of the cores. `sim/single/mutants.ts` describes how bugs
+ * are planted.
+ */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -21,7 +24,7 @@ export function editsOf({ name, edits }: ClusterMutant): readonly Edit[] {
   return found
 }
 
-/** Runs the seed that found it last, then others; null when none of them finds it. */
+/** Runs the seed that last found the bug, then the following seeds. Returns null if none of them finds it. */
 export async function findClusterMutant(mutant: ClusterMutant, onSeed: (seed: number) => void): Promise<Found | null> {
   const folder = mkdtempSync(join(tmpdir(), 'tidelog-mutant-'))
   try {
@@ -44,7 +47,10 @@ export async function findClusterMutant(mutant: ClusterMutant, onSeed: (seed: nu
   }
 }
 
-/** A core that notices by itself that something cannot be throws. */
+/**
+ * Returns the run's first anomaly. An exception counts as one, because a core throws when it detects a broken
+ * invariant.
+ */
 function firstAnomaly(run: () => readonly Omit<Found, 'seed'>[]): Omit<Found, 'seed'> | null {
   try {
     return run()[0] ?? null

@@ -1,4 +1,4 @@
-/** Planted bugs of the cache copy that a broker without the storage role keeps. */
+/** Planted bugs in the handling of cache copies, which a broker without the storage role keeps. */
 import type { Edit } from '../../single/mutant.ts'
 import type { ClusterMutant } from './mutant.ts'
 

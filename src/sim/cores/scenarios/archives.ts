@@ -1,4 +1,6 @@
-/** Sealed segments that go to an archive, and from the disks, while everything else goes on. */
+/**
+ * Scenarios in which sealed segments are uploaded to tiered storage and deleted from the disks, during load and faults.
+ */
 import { isReleased } from '../../../chain/segment.ts'
 import { Archivist } from '../archive.ts'
 import type { ClusterRun, ClusterScenario } from '../run.ts'

@@ -1,4 +1,6 @@
-/** Load moves by rolls: to a node that joins, off a node that drains, and between nodes that serve different amounts. */
+/**
+ * Scenarios in which rolls move load: to a node that joins, off a node that drains, and between unevenly loaded nodes.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import { loadOf } from '../../../cluster/node-load.ts'
 import type { ClusterScenario } from '../run.ts'
@@ -77,7 +79,7 @@ const steady = story(
     stage.promise(moved <= 4, `${moved} partitions moved, where two busy and two idle ones are enough`)
     const busy = stage.everybody.map(nodeId => rates.filter((rate, at) => rate > 0 && before[at] === nodeId).length)
     stage.promise(`${busy}` === '2,2,2', `the nodes serve ${busy} busy partitions`)
-    // The partitions that came to the first node may not move again so soon.
+    // A wavering load must move nothing: the partitions that just moved to the first node may not move again so soon.
     serve(30, index => (before[index] === stage.allBut(hot)[0] && rates[index] === 0 ? 300_000 : 0))
     stage.promise(`${writersOf(stage)}` === `${before}`, 'partitions moved although no node was 10 % off the mean')
   },

@@ -1,8 +1,11 @@
-/** Clocks that jump, drift, or stand still while their machine sleeps, on both sides of a lease. */
+/**
+ * Scenarios with clocks that jump, drift, or stop while their machine is suspended, at both the holder and the grantor
+ * of a lease.
+ */
 import type { ClusterScenario } from '../run.ts'
 import { isChain, type Stage, story } from './stage.ts'
 
-/** Some ask for acks=1, for which the lease matters. */
+/** Adds a producer with acks=1, because such acknowledgements depend on the writer's lease. */
 function withWeakProducers(stage: Stage): void {
   stage.addProducer({ acks: 1, isIdempotent: false, pauseMs: 20, timeoutMs: 300 })
 }

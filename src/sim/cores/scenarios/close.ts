@@ -1,6 +1,7 @@
 /**
- * Everything close together: tiny segments, quick elections, short leases, a fault every few hundred milliseconds. A run is
- * short, so that many of them fit into a minute; planted bugs (../mutant-list.ts) are looked for here.
+ * A scenario with compressed timing: tiny segments, quick elections, short leases and a fault every few hundred
+ * milliseconds. A run is short, so many fit into a minute. Planted bugs (../mutants/mutant-list.ts) are searched for
+ * with it.
  */
 import type { Prng } from '../../../base/prng.ts'
 import type { Conditions } from '../conditions.ts'

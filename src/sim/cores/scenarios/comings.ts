@@ -1,4 +1,4 @@
-/** Nodes that come and go in good order: nobody should notice. */
+/** Scenarios in which nodes join or shut down gracefully. Clients should not notice. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
@@ -16,10 +16,10 @@ const newCluster = story(
   },
 )
 
-/** So long may a partition be without a writer when the one that it has leaves in good order. */
+/** The longest that a partition may be without a writer when its writer shuts down gracefully. */
 const gapMsMax = 100
 
-/** The longest time in which nobody would have taken a record, from now until `isOver`. */
+/** Runs until `isOver`, and returns the longest interval in which no writer would have accepted a record. */
 function longestGap(stage: Stage, isOver: () => boolean): number {
   let longestMs = 0
   let writableMs = stage.cluster.nowMs

@@ -1,9 +1,9 @@
-/** Nodes that die with writes that their disk had not synced, at each point of the protocol where that could matter. */
+/** Scenarios in which nodes crash with unsynced writes, at each point of the protocol where that could matter. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isAppendOf, type Stage, story } from './stage.ts'
 
-/** Five nodes, so that the metadata goes on without the writer and one more. */
+/** Five nodes, so that the metadata quorum survives the loss of the writer and one more node. */
 const five = { tuning: { nodes: 5 } } as const
 
 const replicaDuringAppend = story(
@@ -173,13 +173,16 @@ function loseUnsynced(stage: Stage, nodeId: NodeId, downMs: number): void {
   cluster.timeline.after(downMs, null, () => cluster.startNode(nodeId))
 }
 
-/** One replica has, durably, what the other was never sent: the longer and the shorter one. */
+/**
+ * Withholds appends from one follower until the other has durably stored more. Returns the longer and the shorter
+ * replica.
+ */
 export function unevenTail(stage: Stage): readonly [long: NodeId, short: NodeId] {
   const { open } = stage
   const [first, second] = stage.others as [NodeId, NodeId]
   const [long, short] = stage.prng.chance(0.5) ? [first, second] : [second, first]
   stage.lose((_, to, message) => to === short && isAppendOf(message, open.id))
-  // What is under way already arrives.
+  // Lets the appends that are already in flight arrive.
   stage.wait(30)
   const isUneven = () => (stage.copyAt(long, open.id)?.durableEnd ?? 0) > (stage.copyAt(short, open.id)?.end ?? 0)
   stage.until('one replica has more than the other', isUneven)

@@ -1,4 +1,4 @@
-/** Writers that are cut off from some of the others, in both directions or in one. */
+/** Scenarios in which the writer is partitioned from some of the other nodes, in one or both directions. */
 import type { NodeId } from '../../../base/ids.ts'
 import { grantedMs } from '../../../cluster/control/liveness.ts'
 import type { ClusterScenario } from '../run.ts'
@@ -126,7 +126,7 @@ const fromClients = story(
   },
 )
 
-// ── in one direction
+// ── one-way network partitions
 
 const fromWriter = story(
   'one-way-from-writer',

@@ -1,4 +1,4 @@
-/** Messages and writes that come late, twice, or in another order than they were sent. */
+/** Scenarios in which messages and writes are delayed, duplicated or reordered. */
 import type { ClusterScenario } from '../run.ts'
 import { isAppendOf, isChain, story } from './stage.ts'
 
@@ -107,7 +107,8 @@ const appendsOfALivingWriter = story(
     stage.untilSealing(open.id)
     const appends = stage.hold((from, _, message) => from === writer && isAppendOf(message, open.id))
     const answers = stage.hold((_, __, message) => isChain(message, 'fenceReply'))
-    // What was under way before is refused too early for this story.
+    // Drops the rejections of appends that were already in flight. They would reach the writer too early for this
+    // scenario.
     const early = stage.lose((_, to, message) => to === writer && isChain(message, 'fenced'))
     stage.until('an append is under way', () => appends.kept.length > 0)
     const areFenced = () => others.every(other => (stage.copyAt(other, open.id)?.durableFence ?? 0) > open.writeEpoch)
@@ -122,7 +123,7 @@ const appendsOfALivingWriter = story(
       'fenced replicas acknowledge nothing to the old writer',
     )
     if (refusals.count === 0) stage.cut('nobody refused')
-    // What counts is what was said when the fence was new.
+    // Delivers only the first fence response, because the scenario tests the state reported when the fence was new.
     answers.kept.splice(1)
     answers.letGo()
     stage.untilGoesOn(open.id)

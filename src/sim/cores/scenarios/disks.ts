@@ -1,4 +1,7 @@
-/** Disks that forget: fences that were never synced, disks that are replaced in the middle of a recovery, too many of them. */
+/**
+ * Scenarios in which disks lose data: unsynced fences, a disk replaced during a recovery, and more lost disks than a
+ * segment tolerates.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isAppendOf, isAsking, isChain, type Stage, story } from './stage.ts'
@@ -107,7 +110,7 @@ const idReuse = story(
   },
 )
 
-/** A node loses its disk and is back with an empty one, known to the cluster. */
+/** Wipes a node's disk, restarts the node, and waits until it has registered with the cluster. */
 function replaceDisk(stage: Stage, nodeId: NodeId): void {
   const { cluster, prng } = stage
   cluster.crash(nodeId)
@@ -117,7 +120,7 @@ function replaceDisk(stage: Stage, nodeId: NodeId): void {
   stage.until('it is back with another disk', () => stage.node(nodeId)?.chain != null)
 }
 
-// ── how many disks may go
+// ── how many disk losses are tolerated
 
 const oneLess = story(
   'lose-one-disk-less-than-a-quorum',
@@ -161,7 +164,7 @@ function refusesAfter(stage: Stage, count: number): void {
   stage.promise(stage.run.given.has(0), 'the partition is counted as lost')
 }
 
-/** At once: the writer's disk and as many of the others. */
+/** Destroys `count` of the open segment's disks at once, beginning with the writer's. */
 function destroy(stage: Stage, count: number): void {
   const { cluster, prng } = stage
   const victims = [stage.writer, ...stage.others].slice(0, count)

@@ -1,6 +1,7 @@
 /**
- * Who leads the metadata, and that those who cannot lead disturb nobody who does: a random run that is about little else, and
- * stories of half-connected members. Elections without end are what PreVote and CheckQuorum are there against.
+ * Scenarios for Raft leader elections: one random run that concentrates on them, and scripted runs with partially
+ * connected members. A member that cannot lead must not disrupt the leader. PreVote and CheckQuorum exist to prevent
+ * endless elections.
  */
 import type { Prng } from '../../../base/prng.ts'
 import type { Conditions } from '../conditions.ts'
@@ -45,11 +46,14 @@ function restless({ tuning, clients, network, ...drawn }: Conditions, prng: Prng
   }
 }
 
-// ── half-connected members
+// ── partially connected members
 
 const calm = { clients: { producers: 0, producerPauseMs: 50 } } as const
 
-/** A member that cannot lead has no influence on who does, as long as a majority hears the leader. */
+/**
+ * Checks that the leader and its term do not change for `forMs`. While a majority hears the leader, a member that
+ * cannot lead must not affect it.
+ */
 function keepsItsLeader(stage: Stage, forMs: number): void {
   const { leader } = stage.cluster
   const term = leader?.raft.term
@@ -101,7 +105,8 @@ const muteFollowers = story(
     const { term } = stage.cluster.host(leader).node!.raft
     stage.cluster.cut(stage.allBut(leader), [leader], false)
     const { electionTicks } = stage.cluster.tuning.raft
-    // It counts for up to two times of an election, and then an election takes as long, now and then twice.
+    // The leader needs up to two election timeouts to notice the lost quorum. The election takes as long again, and
+    // occasionally has to be repeated.
     const limitMs = 8 * electionTicks * stage.cluster.tuning.raftTickMs
     const isReplaced = () => {
       const now = stage.cluster.leader
@@ -172,7 +177,7 @@ const longOutage = story(
   },
 )
 
-/** A lease, the wait for an answer, an order that was given to the dead node first, and a roll. */
+/** Allows for a lease to expire, a response timeout, a recovery order that goes to the dead node first, and a roll. */
 const outageMsMax = 10_000
 
 export const leaderships: readonly ClusterScenario[] = [

@@ -1,4 +1,4 @@
-/** Nodes that have nothing to do, and so are told the time seldom. */
+/** Scenarios with idle nodes, whose cores seldom receive a clock tick. */
 import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
 

@@ -1,34 +1,35 @@
 /**
- * The stories that can be asked for by name; the first two mix everything. Together the others are the interleavings that the protocol
- * must survive (docs/internals/protocol.md), by what they are about:
+ * The scenarios that can be run by name. The first two mix all faults. The others together cover the interleavings that
+ * the protocol must survive (docs/internals/protocol.md). By subject, with the file that holds them:
  *
- *      1  a writer that sleeps while it is replaced                  zombies
- *      2  a writer cut off from some of the others                   cuts
- *      3  crashes that lose what was not synced                      crashes
- *      4  late, doubled, reordered appends                           delays
+ *      1  a writer that is stalled while it is replaced              zombies
+ *      2  a writer partitioned from some other nodes                 cuts
+ *      3  crashes that lose unsynced writes                          crashes
+ *      4  delayed, duplicated and reordered appends                  delays
  *      5  two recoveries, dying recoverers, the writer's own seal    recoveries
- *      6  a leader change or silence while a seal is decided         leaders
- *         half-connected members, leaders that nobody hears              elections
+ *      6  a leader change or lost response while a seal is decided   leaders
+ *         partially connected members, unreachable leaders           elections
  *      7  fences and disks that are lost in a recovery               disks
- *      8  full disks                                                 (a node's: full-disk)
- *      9  failed syncs: sync-fails-at-…, in crashes; errors of reads, bit rot, torn tails (a node's: failed-sync, rot, sweep)
- *     10  slow disks, links and loops; backlogs                      slowness, silences, loads
+ *      8  full disks                                                 (single node: full-disk)
+ *      9  failed syncs                                               crashes (sync-fails-at-…)
+ *         read errors, corruption, torn tails                        (single node: `failed-sync`, `rot`, `sweep`)
+ *     10  slow disks, links and event loops; backlogs                slowness, silences, loads
  *     11  clocks                                                     clocks, idleness
- *     12  too many deaths                                            disks
+ *     12  more failures than are tolerated                           disks
  *     13  empty, smallest and full segments                          sizes
- *     14  deletion against repair, recovery and readers              removals
+ *     14  deletion racing with repair, recovery and readers          removals
  *     15  readers at replicas that hold more than is sealed          retries
  *     16  retries across seals, failovers and dropped tails; acks=1  retries
- *     17  power losses, rolling restarts                             wholes (a node id that comes back: disks)
- *         new clusters, nodes that leave in good order               comings
- *         partitions that are sent to other nodes                    moves
- *         voters that are replaced, and learners                     voters
- *         load that moves between nodes                              balance
- *         brokers apart from storage nodes                           roles
- *         history that lies in an object store                       archives
+ *     17  power losses, rolling restarts                             wholes (a reused node id: disks)
+ *         new clusters, graceful shutdowns                           comings
+ *         partition reassignments                                    moves
+ *         voter replacement, and learners                            voters
+ *         load balancing between nodes                               balance
+ *         brokers separate from storage nodes                        roles
+ *         tiered storage                                             archives
  *
- * Where a node's scenarios are named, the interleaving is about a real file system, which simulated nodes of a cluster do not
- * have: there one node's production code runs down to its journal.
+ * Entries marked "single node" need a file system, which the nodes of this simulator lack. The single-node simulator
+ * covers them: it runs one node's production code down to the journal.
  */
 import type { ClusterScenario } from '../run.ts'
 import { archives } from './archives.ts'

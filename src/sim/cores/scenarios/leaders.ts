@@ -1,17 +1,17 @@
-/** The metadata's leader changes, or its answer is lost, while a seal is decided. */
+/** Scenarios in which the Raft leader changes, or its response is lost, while a seal is being decided. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ReadCommand } from '../../../cluster/commands.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isAsking, isChain, isReplicating, type Stage, story } from './stage.ts'
 
-/** Five nodes, so that the metadata goes on without its leader and one more. */
+/** Five nodes, so that the metadata quorum survives the loss of its leader and one more node. */
 const five = { tuning: { nodes: 5 } } as const
 
 interface Change {
   readonly name: string
   readonly title: string
   readonly command: ReadCommand['do']
-  /** Whether the next leader has the entry. */
+  /** Whether the command's log entry reaches another node, so that the next leader can have it. */
   readonly survives: boolean
 }
 
@@ -21,7 +21,7 @@ const leaderChange = ({ name, title, command, survives }: Change): ClusterScenar
     const { open, cluster, prng } = stage
     const isSeal = command === 'sealAndOpen'
     const old = stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
-    // While the leader hears nobody it commits nothing.
+    // Drops the acknowledgements to the leader, so that it commits nothing.
     const deaf = stage.lose(
       (_, to, message) => to === old && message.type === 'raft' && message.message.type === 'appendAck' && hasAsked(),
     )
@@ -43,7 +43,7 @@ const leaderChange = ({ name, title, command, survives }: Change): ClusterScenar
     stage.untilGoesOn(open.id)
   })
 
-/** Nodes whose disk has as much of the log as the leader's. */
+/** The other nodes that have durably stored as much of the Raft log as the leader has written. */
 function heirs(stage: Stage, leader: NodeId): NodeId[] {
   const lastOf = (nodeId: NodeId) => stage.cluster.host(nodeId).disk.durable.entries.at(-1)?.index ?? 0
   const written = stage.cluster.host(leader).disk.written.entries.at(-1)?.index ?? 0

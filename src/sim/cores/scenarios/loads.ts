@@ -1,4 +1,7 @@
-/** Load is not failure: replicas that lag, segments that fill in bursts, and cuts that the controller does not see. */
+/**
+ * Scenarios in which load must not be mistaken for failure: lagging replicas, segments that fill in bursts, and network
+ * partitions that the controller does not see.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { close } from './close.ts'
@@ -48,7 +51,7 @@ const stalledReplica = story(
   },
 )
 
-/** L4, for batches that wait to be appended as well. */
+/** Checks L4 (commits keep advancing), also while batches are still waiting to be appended. */
 function keepsCommitting(stage: Stage, forMs: number): void {
   const stepMs = 1500
   const committed = () => Math.max(stage.open.base, stage.committed())
@@ -60,7 +63,7 @@ function keepsCommitting(stage: Stage, forMs: number): void {
 }
 
 const segmentLimits = { segmentBytes: 3000, segmentRecords: 0 }
-/** Of the simulated producers, rounded up. */
+/** The largest batch that the simulated producers send, rounded up. */
 const batchBytesMax = 500
 
 const segmentsAtLimit = story(

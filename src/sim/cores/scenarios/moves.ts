@@ -1,10 +1,10 @@
-/** Partitions that somebody sends to other nodes, as Kafka's tools do. */
+/** Scenarios in which an operator reassigns partitions to other nodes, as with Kafka's tools. */
 import type { NodeId } from '../../../base/ids.ts'
 import { moveOf } from '../../../cluster/assignment.ts'
 import type { ClusterScenario } from '../run.ts'
 import { story } from './stage.ts'
 
-/** Small segments, so that there is something to copy. */
+/** Small segments, so that there are sealed segments to copy. */
 const staging = { tuning: { nodes: 5 }, clients: { producers: 3, producerPauseMs: 15 }, chain: { rollRecords: 100 } }
 
 const sentElsewhere = story(

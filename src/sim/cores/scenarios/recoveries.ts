@@ -1,10 +1,13 @@
-/** Recoveries: two at a time, ones that wake up late, ones that die after each of their steps, ones that race the writer. */
+/**
+ * Scenarios for segment recovery: concurrent recoveries, recoverers that resume late, recoverers that crash after each
+ * step, and recoverers that race the writer.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { unevenTail } from './crashes.ts'
 import { isAsking, isChain, type Stage, story } from './stage.ts'
 
-/** Five nodes, so that the metadata goes on without the writer and one more. */
+/** Five nodes, so that the metadata quorum survives the loss of the writer and one more node. */
 const five = { tuning: { nodes: 5 } } as const
 
 const severalAtOnce = (name: string, title: string, count: number): ClusterScenario =>
@@ -21,7 +24,7 @@ const severalAtOnce = (name: string, title: string, count: number): ClusterScena
     const isWriterAlive = prng.chance(0.3)
     if (!isWriterAlive) cluster.crash(open.writer)
     const recoverers = [...stage.others, open.writer].filter(nodeId => nodeId !== open.writer || isWriterAlive)
-    // The next one begins before this one can have sealed.
+    // Holds back the fence responses, so that each recovery begins before the previous one can seal.
     const answers = stage.hold((_, __, message) => isChain(message, 'fenceReply'))
     for (let begun = 0; begun < count; begun++) {
       stage.recover(recoverers[begun % recoverers.length] as NodeId)
@@ -74,7 +77,7 @@ const oldAsks = story(
   },
 )
 
-// ── a recoverer that dies
+// ── a recoverer that crashes
 
 type Step = (stage: Stage, recoverer: NodeId, before: number) => boolean
 
@@ -139,7 +142,7 @@ const crashAfter = ([sentence, isDone]: (typeof steps)[number], index: number): 
     },
   )
 
-// ── the writer against the recoverer
+// ── races between the writer and a recoverer
 
 const sealFirst = story(
   'writer-seal-beats-recovery',
@@ -187,7 +190,7 @@ function leadOutside(stage: Stage): void {
   stage.leadAmong(stage.allBut(...stage.open.replicas.map(({ nodeId }) => nodeId)))
 }
 
-/** The writer dies; whoever is told to recover its segment. */
+/** Crashes the writer, and returns the node that is ordered to recover its segment. */
 function firstRecoverer(stage: Stage): NodeId {
   leadOutside(stage)
   stage.cluster.crash(stage.open.writer)

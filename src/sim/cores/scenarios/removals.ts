@@ -1,4 +1,4 @@
-/** The log start moves while segments are repaired, recovered or read. */
+/** Scenarios in which the log start offset advances while segments are being repaired, recovered or read. */
 import type { NodeId, SegmentId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isChain, type Stage, story } from './stage.ts'
@@ -18,7 +18,7 @@ const repairAndDelete = story(
     const copies = stage.hold((_, to, message) => to === absent && isChain(message, 'readReply'))
     const asks = stage.hold((from, _, message) => from === absent && message.type === 'propose' && prng.chance(0.5))
     cluster.startNode(absent)
-    // Its registration is not what the story is about.
+    // Lets the node's proposals through until it has registered. The scenario is not about registration.
     stage.untilNowAndThen('it copies what it lacks', () => {
       if (stage.node(absent)?.chain == null) for (const { deliver } of asks.kept.splice(0)) deliver()
       return copies.kept.length > 0

@@ -1,4 +1,4 @@
-/** What clients see when their records cross a seal: readers at followers, producers that repeat, weak acknowledgements. */
+/** Scenarios that check what clients see across a seal: consumers at followers, producer retries, and acks=1. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isAppendOf, isChain, type Stage, story } from './stage.ts'
@@ -87,7 +87,7 @@ const weak = (isKept: boolean): ClusterScenario =>
       const keeper = prng.pick(stage.others)
       stage.lose((_, to, message) => isAppendOf(message, open.id) && (!isKept || to !== keeper))
       const acks = stage.lose((_, to, message) => to === writer && isChain(message, 'ack'))
-      // What is under way already arrives.
+      // Lets the appends that are already in flight arrive.
       stage.wait(30)
       const isVouched = () => {
         const { least, most } = copiedEnds(stage)
@@ -108,20 +108,22 @@ const weak = (isKept: boolean): ClusterScenario =>
     },
   )
 
-/** Behind the last record that was acknowledged on the writer's word alone. */
+/**
+ * The end offset of the last batch that was acknowledged with acks=1 and is not yet committed, or 0 if there is none.
+ */
 function vouchedEnd(stage: Stage): number {
   const { entries = [], committed = 0, local = 0 } = stage.writing() ?? {}
   const vouched = entries.slice(committed, local).findLast(entry => entry.acks === 1 && entry.isAnswered)
   return vouched?.end ?? 0
 }
 
-/** How far the replicas but the writer have the segment. */
+/** The lowest and highest durable end offset among the open segment's followers. */
 function copiedEnds(stage: Stage): { readonly least: number; readonly most: number } {
   const ends = stage.others.map(nodeId => stage.copyAt(nodeId)?.durableEnd ?? 0)
   return { least: Math.min(...ends), most: Math.max(...ends) }
 }
 
-/** What is not committed is, durably, at one node only. */
+/** Whether `nodeId` is the only replica that durably holds uncommitted records. */
 function onlyAt(stage: Stage, nodeId: NodeId): boolean {
   const commit = stage.committed()
   return stage.open.replicas.every(replica => {

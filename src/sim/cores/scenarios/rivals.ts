@@ -1,4 +1,7 @@
-/** Writers that live, and recoveries of their segments all the same, several at a time, over a network that reorders. */
+/**
+ * Scenarios in which segments are recovered while their writers are alive, several recoveries at a time, on a network
+ * that reorders messages.
+ */
 import type { Prng } from '../../../base/prng.ts'
 import type { Conditions } from '../conditions.ts'
 import type { ClusterScenario } from '../run.ts'
@@ -76,7 +79,7 @@ const zombieWithReplica = story(
     const { cluster, open, writer } = stage
     const recoverer = stage.leadAwayFrom(writer)
     const [both] = stage.allBut(writer, recoverer)
-    // What it took waits for its disk when the fence comes.
+    // Slows this replica's disk, so that it has unsynced appends when the fence arrives.
     cluster.host(both!).disk.settings = { syncMinMs: 5, syncMeanMs: 20, failure: 0 }
     stage.wait(300)
     cluster.cut([writer], [recoverer])

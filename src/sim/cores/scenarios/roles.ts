@@ -1,4 +1,7 @@
-/** Brokers that keep cache copies of what they write, and storage nodes that hold the replicas. */
+/**
+ * A scenario with separate roles: brokers keep cache copies of the segments they write, and storage nodes hold the
+ * replicas.
+ */
 import type { NodeRole } from '../../../cluster/record-tables.ts'
 import type { ClusterRun, ClusterScenario } from '../run.ts'
 import { close } from './close.ts'
@@ -9,7 +12,10 @@ const layouts: readonly (readonly NodeRole[])[] = [
   ['storage', 'both', 'broker', 'storage', 'broker'],
 ]
 
-/** Whatever they write at that moment. Only their votes matter: the others must be voters with their first disks or their new ones. */
+/**
+ * Wipes one or all brokers, even in the middle of writing. Only their Raft votes matter, so the one precondition is
+ * that every node is a voter with its current disk.
+ */
 function wipeBrokers(run: ClusterRun): void {
   const { cluster, prng } = run
   const { leader, hosts, tuning } = cluster

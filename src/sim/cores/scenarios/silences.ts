@@ -1,4 +1,4 @@
-/** A replica that falls silent, and the time before anybody has noticed. */
+/** A scenario in which a replica stops responding. It covers the time before the failure is detected. */
 import type { ClusterScenario } from '../run.ts'
 import { story } from './stage.ts'
 

@@ -1,4 +1,4 @@
-/** Segments and tails of the sizes at which off-by-one errors live. */
+/** Scenarios with segments and uncommitted tails of boundary sizes, where off-by-one errors occur. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isAppendOf, isAsking, isChain, story } from './stage.ts'

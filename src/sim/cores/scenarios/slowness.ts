@@ -1,9 +1,9 @@
-/** Nodes, disks and loops that are slow and not dead, and what must go on all the same. */
+/** Scenarios with nodes, disks and event loops that are slow but alive. Commits must continue regardless. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { isChain, type Stage, story } from './stage.ts'
 
-/** Few, large messages: simulated links reorder them, and a burst of small ones would have to be sent again and again. */
+/** Uses few, large messages. Simulated links reorder messages, so a burst of small ones would be resent repeatedly. */
 const chain = { appendBytesMax: 1 << 20 } as const
 const busy = { clients: { producers: 3, producerPauseMs: 20 }, chain } as const
 
@@ -184,10 +184,10 @@ export function slowDown(stage: Stage, nodeId: NodeId, syncMeanMs: number): void
   stage.cluster.host(nodeId).disk.settings = { syncMinMs: syncMeanMs / 4, syncMeanMs, failure: 0 }
 }
 
-/** A roll may come in between. */
+/** The longest allowed pause in commits. It leaves time for a roll. */
 const pauseMsMax = 1500
 
-/** L4: what is appended is committed, all the time. */
+/** Checks L4 for `forMs`: appended records keep being committed, without a long pause. */
 function neverStops(stage: Stage, forMs: number): void {
   const { cluster } = stage
   const untilMs = cluster.nowMs + forMs

@@ -1,8 +1,9 @@
 /**
- * What a story is told with: one partition in the middle of things, the nodes by the parts that they play in it, the messages
- * between them, and waiting for the moment at which something is to happen.
+ * Helpers for writing a story, which is a scripted scenario about one partition. They find nodes by their role in the
+ * partition, intercept messages, and wait for conditions.
  *
- * A story that waits in vain ends there, and did not reach its point; how often each is reached is in the report of a run.
+ * If a wait times out, the story ends without reaching its target state. The run's report counts how often each story
+ * reaches it.
  */
 import type { NodeId, SegmentId } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
@@ -18,10 +19,10 @@ import { type ProducerStyle, steadyStyle } from '../producer.ts'
 import type { ClusterRun, ClusterScenario } from '../run.ts'
 import { type Staging, staged } from './staging.ts'
 
-/** What a story waited for did not come. */
+/** Ends a story early, because a condition that it needs did not occur. */
 class StoryCut extends Error {}
 
-/** Which messages are meant. */
+/** A predicate that selects messages. */
 export type Meant = (from: number, to: number, message: PeerMessage) => boolean
 
 const waitLimitMs = 15_000
@@ -44,7 +45,7 @@ export function story(
   return { name, title, conditions: staged(staging), run }
 }
 
-/** The partition that stories are about. */
+/** The partition that stories act on. */
 const partition = 0
 
 export class Stage {
@@ -58,7 +59,7 @@ export class Stage {
     this.prng = run.prng.fork()
   }
 
-  // ── who plays what
+  // ── nodes by role
 
   get record(): Partition {
     return this.cluster.record(partition) as Partition
@@ -94,7 +95,7 @@ export class Stage {
     return this.cluster.host(nodeId).node
   }
 
-  /** The writer's state, as its node has it. */
+  /** The writer's state for a segment on the given node, or null if that node is not writing it. */
   writing(nodeId: number = this.writer, id: SegmentId = this.open.id): Writer | null {
     return this.node(nodeId)?.chain?.writers.get(id) ?? null
   }
@@ -103,7 +104,7 @@ export class Stage {
     return this.node(nodeId)?.chain?.segments.get(id) ?? null
   }
 
-  /** What a node's metadata says of the partition. */
+  /** The partition as the given node's metadata has it. */
   recordAt(nodeId: number): Partition | null {
     return this.node(nodeId)?.metadata.partition(this.cluster.partitionId(partition)) ?? null
   }
@@ -114,7 +115,7 @@ export class Stage {
     return recovering === null ? null : (chain?.recoveries.get(recovering) ?? null)
   }
 
-  /** A node that recovers the partition at this moment. */
+  /** A node that is currently recovering the partition, or null if there is none. */
   get recoverer(): NodeId | null {
     return this.everybody.find(nodeId => this.recoveryAt(nodeId) !== null) ?? null
   }
@@ -126,13 +127,13 @@ export class Stage {
     if (this.cluster.isBroken) throw new StoryCut('something broke')
   }
 
-  /** The story goes on when it is true, and ends if that does not come. */
+  /** Runs the cluster until `isTrue`. Ends the story if that takes longer than `limitMs`. */
   until(what: string, isTrue: () => boolean, limitMs = waitLimitMs): void {
     if (!this.cluster.until(isTrue, limitMs)) throw new StoryCut(`waited in vain for ${what}`)
     this.cluster.note(what)
   }
 
-  /** Asked now and then, for what is dear to look at or to be tried again. */
+  /** Like `until`, but polls only every `everyMs`. For conditions that are expensive or that retry an action. */
   untilNowAndThen(what: string, isTrue: () => boolean, everyMs = 100, limitMs = waitLimitMs): void {
     for (let waitedMs = 0; !isTrue(); waitedMs += everyMs) {
       if (waitedMs >= limitMs) throw new StoryCut(`waited in vain for ${what}`)
@@ -141,17 +142,20 @@ export class Stage {
     this.cluster.note(what)
   }
 
-  /** The story cannot go on as it is told. */
+  /** Ends the story early, because the run has diverged from its script. */
   cut(why: string): never {
     throw new StoryCut(why)
   }
 
-  /** What must hold here, whatever the seed. */
+  /** Asserts a condition that must hold for every seed. A violation is reported as an anomaly. */
   promise(isTrue: boolean, sentence: string): void {
     if (!isTrue) this.cluster.witness.report('story', sentence)
   }
 
-  /** Records have been written and committed, in as many copies as are wanted, and a little time has passed. */
+  /**
+   * Warms up: waits until the open segment has all its replicas and some committed records, and then a random time
+   * more.
+   */
   begin(): void {
     const { replicas } = this.cluster.tuning
     this.until('there are all copies', () => this.open.replicas.length === replicas)
@@ -163,20 +167,20 @@ export class Stage {
     return this.writing(nodeId)?.commit ?? 0
   }
 
-  /** The writer has appended what is not committed. */
+  /** Whether the writer has appended records that are not yet committed. */
   get isInFlight(): boolean {
     const writing = this.writing()
     return writing !== null && writing.next > writing.commit
   }
 
-  /** All copies of the open segment hold, durably, what the writer has appended, and that is committed. */
+  /** Whether everything that the writer has appended is committed and durable on all replicas of the open segment. */
   get isEverywhere(): boolean {
     const writing = this.writing()
     if (writing === null || writing.commit !== writing.next || writing.commit === writing.base) return false
     return this.open.replicas.every(({ nodeId }) => this.copyAt(nodeId)?.durableEnd === writing.commit)
   }
 
-  /** The segment is sealed and a writer of the next one has committed something there. */
+  /** Waits until segment `after` is sealed and a later segment has committed records. */
   untilGoesOn(after: SegmentId, limitMs = waitLimitMs): void {
     const goesOn = () => this.open.id !== after && this.open.state === 'open' && this.committed() > this.open.base
     this.until('the next segment has commits', goesOn, limitMs)
@@ -190,7 +194,7 @@ export class Stage {
     this.until('the segment is sealed', () => this.open.id !== id, limitMs)
   }
 
-  /** Keeps a node from doing anything until something is true, and then lets it go on. */
+  /** Stalls a node until `isTrue`, and then lets it resume. */
   asleepUntil(nodeId: number, what: string, isTrue: () => boolean, limitMs = waitLimitMs): void {
     const napMs = 25
     this.cluster.stall(nodeId, napMs)
@@ -203,9 +207,9 @@ export class Stage {
     this.cluster.note(what)
   }
 
-  // ── who leads the metadata
+  // ── Raft leadership
 
-  /** All that run follow one leader, and it is one of these. */
+  /** Transfers the Raft leadership until all running nodes follow one of `nodes`. Returns that leader. */
   leadAmong(nodes: readonly number[]): NodeId {
     let leads: NodeId | null = null
     this.untilNowAndThen(
@@ -227,9 +231,9 @@ export class Stage {
     return this.leadAmong(this.allBut(...nodes))
   }
 
-  // ── orders
+  // ── controller orders
 
-  /** The writer goes on in a next segment: itself, on the same replicas. */
+  /** Orders a roll that keeps the same writer and replicas. */
   roll(): void {
     const { writer, writerIncarnation, replicas, ackQuorum } = this.open
     const next = { writer, writerIncarnation, replicas, ackQuorum }
@@ -237,12 +241,12 @@ export class Stage {
     this.node(writer)?.feed({ type: 'placement', partition: id, reason: 'size', next })
   }
 
-  /** The writer hands over to another one. */
+  /** Orders a roll to a different writer. */
   rotate(): void {
     this.untilNowAndThen('the writer is told to hand over', () => this.cluster.rotate(partition))
   }
 
-  /** As the controller orders it, only that it need not have a reason. */
+  /** Orders a node to recover the open segment, as the controller would, even if nothing has failed. */
   recover(nodeId: number): void {
     const { leader } = this.cluster
     const id = this.cluster.partitionId(partition)
@@ -251,9 +255,9 @@ export class Stage {
     this.node(nodeId)?.feed({ type: 'recover', partition: id, segment: this.open.id, next, spares: [] })
   }
 
-  // ── the clients
+  // ── clients
 
-  /** Somebody is told of a commit that comes from now on. */
+  /** Waits until a producer receives a new acks=all acknowledgement. */
   untilWritten(limitMs = waitLimitMs): void {
     const sinceMs = this.cluster.nowMs
     this.until('records are acknowledged', () => this.run.clients.lastAcknowledgedAtMs(partition) > sinceMs, limitMs)
@@ -263,7 +267,7 @@ export class Stage {
     this.run.clients.addProducer(partition, { ...steadyStyle(this.prng, 20), ...style })
   }
 
-  /** Asks until it is done. */
+  /** Advances the log start offset, and retries until the request succeeds. */
   trim(offset: number): void {
     let isDone = false
     const ask = () => {
@@ -275,18 +279,18 @@ export class Stage {
 
   // ── messages
 
-  /** From now on these messages are kept back, until they are let go or forgotten. */
+  /** Holds back matching messages from now on, until `letGo` or `forget` is called. */
   hold(isMeant: Meant): HeldBack {
     return new HeldBack(this.cluster, isMeant)
   }
 
-  /** From now on these messages are lost, until the returned function is called. */
+  /** Drops matching messages until the returned function is called. */
   lose(isMeant: Meant): () => void {
     const held = this.hold(isMeant)
     return () => held.forget()
   }
 
-  /** Counts these messages as they are sent. */
+  /** Counts matching messages as they are sent. */
   watch(isMeant: Meant): { count: number } {
     const seen = { count: 0 }
     this.cluster.network.interceptors.unshift((from, to, message) => {
@@ -296,9 +300,9 @@ export class Stage {
     return seen
   }
 
-  // ── what is left after disks were destroyed
+  // ── data loss after disks were destroyed
 
-  /** Excuses what too few disks are left for. To be called when the disks are wiped. */
+  /** Excuses the loss of each segment that has too few disks left. Call it after wiping the disks. */
   excuseLosses(): void {
     for (const { index } of this.cluster.partitions) {
       for (const segment of this.cluster.record(index)?.chain ?? []) {
@@ -326,7 +330,7 @@ export class HeldBack {
     cluster.network.interceptors.push(this.#intercept)
   }
 
-  /** Messages go their way again; what was kept arrives now, in its order or in the opposite one. */
+  /** Stops intercepting and delivers the held messages, in their original or in reverse order. */
   letGo(order: 'in order' | 'backwards' = 'in order'): void {
     this.#stop()
     const kept = this.kept.splice(0)
@@ -334,7 +338,7 @@ export class HeldBack {
     for (const { deliver } of kept) this.#cluster.timeline.after(0, null, deliver)
   }
 
-  /** Messages go their way again; what was kept never arrives. */
+  /** Stops intercepting and discards the held messages. */
   forget(): void {
     this.#stop()
     this.kept.length = 0
@@ -347,14 +351,14 @@ export class HeldBack {
   }
 }
 
-// ── which messages
+// ── message predicates
 
-/** Of the segment chain, of one kind; between any nodes. */
+/** Whether this is a chain message of one of `types`. Without `types`, any chain message matches. */
 export function isChain(message: PeerMessage, ...types: readonly ChainMessage['type'][]): boolean {
   return message.type === 'chain' && (types.length === 0 || types.includes(message.message.type))
 }
 
-/** An append with records in it, of a certain segment. */
+/** Whether this is a non-empty append to segment `id`. */
 export function isAppendOf(message: PeerMessage, id: SegmentId): boolean {
   return (
     message.type === 'chain' &&
@@ -364,12 +368,12 @@ export function isAppendOf(message: PeerMessage, id: SegmentId): boolean {
   )
 }
 
-/** A command on its way to the leader. */
+/** Whether this message proposes a command of type `does` to the Raft leader. */
 export function isAsking(message: PeerMessage, does: ReadCommand['do']): boolean {
   return message.type === 'propose' && doesCommand(message.command, does)
 }
 
-/** Entries of the metadata's log, one of which does this. */
+/** Whether this is a Raft append that contains a command of type `does`. */
 export function isReplicating(message: PeerMessage, does: ReadCommand['do']): boolean {
   if (message.type !== 'raft' || message.message.type !== 'append') return false
   return message.message.entries.some(entry => entry.type === entryTypes.command && doesCommand(entry.data, does))

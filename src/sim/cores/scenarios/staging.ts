@@ -1,6 +1,6 @@
 /**
- * The conditions of a told story: calm where the story needs it, so that what it tells happens as it tells it, and drawn by
- * the seed in everything else, so that no two runs of a story are the same run.
+ * The conditions for a scripted scenario (a story). Settings that could derail the script are fixed to benign values.
+ * The seed draws the rest, so that each run of a story differs.
  */
 import type { Prng } from '../../../base/prng.ts'
 import type { ChainSettings } from '../../../chain/settings.ts'
@@ -14,11 +14,14 @@ export interface Staging {
   readonly chain?: Partial<ChainSettings>
   readonly raft?: Partial<RaftSettings>
   readonly clients?: Partial<ClientOptions>
-  /** Messages are lost, doubled and late. Stories that hold certain messages back would wait in vain for lost ones. */
+  /**
+   * Whether the network drops, duplicates and delays messages. A story that holds back specific messages would time out
+   * if they were dropped.
+   */
   readonly isRough?: boolean
 }
 
-/** `staging` may be drawn too. */
+/** Builds a scenario's `conditions` function. `staging` may itself be drawn from the seed. */
 export const staged =
   (staging: Staging | ((prng: Prng) => Staging)) =>
   (drawn: Conditions, prng: Prng): Conditions => {
@@ -73,7 +76,9 @@ function calmRaft(drawn: RaftSettings, prng: Prng): RaftSettings {
   }
 }
 
-/** Nothing rolls by itself, and nobody is given up early, unless the story says so. */
+/**
+ * Limits so high that no segment rolls automatically and no replica is dropped early, unless the story overrides them.
+ */
 function calmChain(drawn: ChainSettings, prng: Prng): ChainSettings {
   return {
     ...drawn,

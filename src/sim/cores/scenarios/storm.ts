@@ -1,4 +1,4 @@
-/** Everything at once, as the seed draws it. */
+/** The default scenario: any mix of faults, as drawn from the seed. */
 import type { ClusterScenario } from '../run.ts'
 
 export const storm: ClusterScenario = {

@@ -1,4 +1,7 @@
-/** From feature level 10 on, three or five nodes vote and the others are learners. Voters drain, die, and are removed. */
+/**
+ * Scenarios in which voters drain, crash and are removed. From feature level 10 on, three or five nodes vote and the
+ * others are learners.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import { type Command, elastic } from '../../../cluster/commands.ts'
 import { defaultControllerSettings } from '../../../cluster/control/controller.ts'
@@ -12,7 +15,7 @@ const settleMs = 5000
 const membersOf = ({ cluster }: Stage, role: 'voter' | 'learner'): NodeId[] =>
   (cluster.leader?.membership ?? []).filter(seat => seat.role === role).map(({ nodeId }) => nodeId)
 
-/** Proposes a command until it shows in the metadata. */
+/** Proposes a command repeatedly until its effect shows in the metadata. */
 export function carryOut(stage: Stage, command: Command, isDone: () => boolean): void {
   stage.untilNowAndThen(`${command.do} is applied`, () => {
     if (!isDone()) stage.cluster.leader?.propose(command, () => {})
@@ -30,7 +33,7 @@ export function drain(stage: Stage, nodeId: NodeId): void {
   carryOut(stage, { do: 'setNodeState', nodeId, state: 'draining' }, isDraining)
 }
 
-/** The voters come to be so many running nodes, none of them one of `without`. */
+/** Asserts that, within `limitMs`, the voters are `count` running nodes, none of them in `without`. */
 function expectVoters(stage: Stage, count: number, without: readonly NodeId[] = [], limitMs = settleMs): NodeId[] {
   const { cluster } = stage
   const isFit = (nodeId: NodeId) => stage.node(nodeId) !== null && !without.includes(nodeId)
@@ -165,7 +168,7 @@ const grows = story(
     const { id } = stage.open
     stage.roll()
     stage.untilGoesOn(id)
-    // Until then the leader may rightly begin to make three voters.
+    // Until the second node is marked down, the leader may legitimately start promoting to three voters.
     stage.until('the second node is down', () => cluster.witness.reference.nodes.get(second)?.isUp === false)
     cluster.add()
     stage.wait(1000)

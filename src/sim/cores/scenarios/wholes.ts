@@ -1,4 +1,7 @@
-/** What happens to all nodes, at once or one after the other, and what many small failures must not add up to. */
+/**
+ * Scenarios with faults that hit all nodes, at once or in sequence, and with many small failures whose effects must not
+ * accumulate.
+ */
 import type { ClusterScenario } from '../run.ts'
 import { story } from './stage.ts'
 

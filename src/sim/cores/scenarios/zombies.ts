@@ -1,4 +1,7 @@
-/** Writers that sleep while another one takes over, and wake up believing that they still are what they were. */
+/**
+ * Scenarios with zombie writers: a writer stalls while another node takes over, and resumes believing that it is still
+ * the writer.
+ */
 import type { ClusterScenario } from '../run.ts'
 import { isAppendOf, isAsking, isChain, story } from './stage.ts'
 
@@ -10,7 +13,7 @@ const duringRecovery = story(
     stage.begin()
     const { writer, open } = stage
     stage.leadAwayFrom(writer)
-    // The zombie is not told by the recoverer: only the other replicas can stop it.
+    // Drops the recoverer's fence to the zombie, so that only the other replicas can stop it.
     stage.lose((_, to, message) => to === writer && isChain(message, 'fence'))
     const answers = stage.hold((_, __, message) => isChain(message, 'fenceReply'))
     const { others } = stage
@@ -19,7 +22,7 @@ const duringRecovery = story(
     const late = stage.watch((from, _, message) => from === writer && isAppendOf(message, open.id))
     stage.until('the zombie sends', () => late.count > 0)
     stage.wait(stage.prng.between(0, 200))
-    // What counts is what was said when the fence was new.
+    // Delivers only the first fence response, because the scenario tests the state reported when the fence was new.
     answers.kept.splice(1)
     answers.letGo()
     stage.untilGoesOn(open.id)

@@ -1,11 +1,14 @@
-/** The figures of stored topics, in simulated time and counted requests: `node src/sim/full/diskless/figures.ts [NAME]`. */
+/**
+ * Prints latency, throughput and cost figures for topics with `tidelog.flush=store`, from simulated time and request
+ * counts: `node src/sim/full/diskless/figures.ts [NAME]`.
+ */
 import type { NodeId, TopicId } from '../../../base/ids.ts'
 import { Ground } from './ground.ts'
 
 const indexes = (count: number) => [...Array(count).keys()]
 const rounded = (ms: number) => `${Math.round(ms)} ms`
 
-/** At S3's prices. */
+/** The cost of the requests so far, at S3's prices. */
 const dollarsOf = (ground: Ground) => (ground.count('put') + ground.count('list')) * 5e-6 + ground.count('get') * 4e-7
 
 async function acknowledgement(): Promise<string> {
@@ -50,7 +53,7 @@ async function move(): Promise<string> {
   return `a record sent as it begins takes ${rounded(pauses[10] as number)} at the median, ${rounded(pauses[19] as number)} at most`
 }
 
-/** Two of five nodes hang, and nobody is told. */
+/** Measures the takeover after two of five nodes hang without closing their connections. */
 async function takeover(): Promise<string> {
   using ground = await Ground.start({ sharedMs: 2000 })
   const { run } = ground

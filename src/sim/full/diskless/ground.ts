@@ -1,4 +1,7 @@
-/** Three whole nodes with production's settings and a store as slow as S3, for tests and figures of stored topics in simulated time. */
+/**
+ * A fixture for tests and figures of topics with `tidelog.flush=store`, in simulated time: three whole nodes with
+ * production settings, and an object store as slow as S3.
+ */
 import assert from 'node:assert/strict'
 import type { Offset } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
@@ -66,7 +69,7 @@ export class Ground implements Disposable {
     assert.deepEqual(this.run.anomalies, [])
   }
 
-  /** At its leader. */
+  /** The partition at its leader, or undefined if no leader is ready. */
   partition(topic: string, index = 0): PartitionStore | undefined {
     return this.run.engines.map(engine => engine.topicByName(topic)?.partitions[index]).find(one => one?.isReady)
   }
@@ -77,14 +80,14 @@ export class Ground implements Disposable {
     return (await appending)?.error ?? 'NOT_LEADER_OR_FOLLOWER'
   }
 
-  /** Tries until it is acknowledged. Resolves to how long that took. */
+  /** Appends a record and retries until it is acknowledged. Resolves to the elapsed time in milliseconds. */
   async append(topic: string, index: number, value: string | Buffer): Promise<number> {
     const sinceMs = this.nowMs
     while ((await this.appendOnce(topic, index, value)) !== 'NONE') await this.run.sleep(100)
     return this.nowMs - sinceMs
   }
 
-  /** Of records whose values are a letter in angle brackets: those letters. */
+  /** Reads partition 0, whose values are letters in angle brackets such as `<a>`, and returns the letters. */
   async valuesOf(topic: string): Promise<string> {
     let text = ''
     for (let from = 0; from < (this.partition(topic)?.highWatermark ?? 0); from++) {
@@ -95,7 +98,7 @@ export class Ground implements Disposable {
     return text
   }
 
-  /** How many requests of a kind went to keys with this in them. */
+  /** Counts the requests of one kind whose key contains `folder`. */
   count(kind: string, folder = '/'): number {
     return this.requests.filter(request => request.kind === kind && request.key.includes(folder)).length
   }

@@ -1,4 +1,4 @@
-/** What tests do with the simulated cluster of `ground.ts`. Records go to partition 0. */
+/** Test helpers for the simulated cluster of `ground.ts`. Records go to partition 0. */
 import assert from 'node:assert/strict'
 import type { NodeId, Offset } from '../../../base/ids.ts'
 import { flattenRope } from '../../../base/rope.ts'
@@ -22,7 +22,7 @@ export async function appendAll(ground: Ground, topic: string, letters: string):
   for (const letter of letters) await ground.finish(ground.append(topic, 0, `<${letter}>`))
 }
 
-/** A stored topic of one partition, which this node writes. */
+/** Creates a single-partition topic with `tidelog.flush=store`, whose writer is `nodeId`. */
 export async function createAt(ground: Ground, name: string, nodeId: NodeId): Promise<void> {
   const spec = { name, partitions: 1, replicationFactor: 1, configs: new Map([['tidelog.flush', 'store']]) }
   const created = await ground.finish(engineOf(ground, nodeId).createTopic({ ...spec, assignments: [[nodeId]] }))
@@ -37,7 +37,7 @@ export async function setFlush(ground: Ground, name: string, flush: string): Pro
   await ground.run.pass(1000)
 }
 
-/** Onto a new disk, beside whatever runs. */
+/** Restores the cluster from the object store onto a new disk, while the old nodes keep running. */
 export async function restore(ground: Ground) {
   const { run, bucket } = ground
   const files = new FileSystem()
@@ -62,7 +62,10 @@ export function batchAt(ground: Ground, topic: string, from: number): Promise<Re
 
 const readAttemptsMax = 60
 
-/** For each offset the letter of a value like `<a>`, or a question mark. It retries as a consumer does. */
+/**
+ * Returns one character for each offset: the letter of a value like `<a>`, or a question mark. Retries failed reads as
+ * a consumer does.
+ */
 export async function valuesOf(ground: Ground, topic: string): Promise<string> {
   await ground.run.until(() => ground.partition(topic) !== undefined, 60_000)
   const end = ground.partition(topic)?.highWatermark ?? 0

@@ -1,4 +1,4 @@
-/** Planted bugs of stored topics. */
+/** Planted bugs for topics with `tidelog.flush=store`. */
 import type { Edit } from '../../single/mutant.ts'
 
 const writer = 'src/engine/diskless/journal-writer.ts'
@@ -122,7 +122,8 @@ export const disklessMutants = [
     { file: changes, find: "if (journal?.state !== 'open') return refused(", replace: 'if (!journal) return refused(' },
     { file: gatherer, find: "if (record()?.state !== 'open') throw", replace: 'if (!record()) throw' },
   ),
-  // A start deletes the files of cache copies. What can be trusted wrongly is the metadata that names them, and their open journal.
+  // A start deletes the files of cache copies. This bug therefore trusts what remains: the metadata that names them,
+  // and their open journal.
   planted(
     'restarts',
     'trusts its cache copies after a start',

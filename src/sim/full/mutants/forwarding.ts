@@ -1,4 +1,4 @@
-/** Planted bugs of forwarded batches. */
+/** Planted bugs in the forwarding of batches to their leader. */
 const queue = 'src/broker/relay/append-queue.ts'
 const forwarded = 'src/broker/relay/forwarded-appends.ts'
 const withFaults = { scenario: 'nodes-forwarding', seedsMax: 20 }

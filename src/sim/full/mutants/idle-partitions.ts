@@ -1,4 +1,4 @@
-/** Planted bugs of fetches that skip idle partitions. */
+/** Planted bugs in fetches that skip idle partitions. */
 const scenario = 'nodes-idle-partitions'
 
 export const idlePartitionMutants = [

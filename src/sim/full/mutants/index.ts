@@ -1,4 +1,7 @@
-/** Planted bugs of what only whole nodes have: the way from the cores to the disk and back. How they are planted: ../mutants.ts. */
+/**
+ * Planted bugs in code that only the whole-node simulator runs: the layers between the cores and the disk.
+ * `sim/single/mutants.ts` describes how bugs are planted.
+ */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -66,7 +69,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   {
     name: 'what was cut off is alive in the file after a crash',
     scenario: 'nodes-power-losses',
-    // One run in eighty cuts such a file and crashes in time.
+    // Only one run in eighty truncates such a file and then crashes soon enough.
     seedsMax: 300,
     edits: [
       {
@@ -97,7 +100,8 @@ export const nodesMutants: readonly NodesMutant[] = [
     name: 'a replica is left without producer state, and takes that for no aborted transactions',
     scenario: 'nodes-late-replicas',
     seedsMax: 40,
-    // The first makes such a replica; the others believe its seal file and its uploads.
+    // The first edit creates a replica without producer state. The other two make the code trust its seal file and its
+    // uploads.
     edits: [
       { file: 'src/chain/writer.ts', find: 'hasAnswered && batches[0]?.base !== writer.base', replace: 'hasAnswered' },
       { file: 'src/log/segment-copy.ts', find: 'if (knowsProducers) return {', replace: 'return {' },
@@ -211,7 +215,7 @@ export const nodesMutants: readonly NodesMutant[] = [
         find: 'if (isUp && node.diskId === noDisk) return refused(',
         replace: 'if (isUp && node.diskId === noDisk) refused(',
       },
-      // Its state alone keeps work away from it.
+      // The state 'lost' alone would keep work away from the node, so this edit removes it too.
       { file: 'src/cluster/losses.ts', find: "state: 'lost', diskId: noDisk", replace: 'diskId: noDisk' },
     ],
   },
@@ -283,7 +287,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...idlePartitionMutants,
 ]
 
-/** Runs seeds until one finds the bug; null when none does. */
+/** Runs seeds until one finds the bug. Returns null if none does. */
 export async function findNodesMutant(mutant: NodesMutant, onSeed: (seed: number) => void): Promise<Found | null> {
   const folder = mkdtempSync(join(tmpdir(), 'tidelog-mutant-'))
   try {

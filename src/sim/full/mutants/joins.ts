@@ -1,4 +1,4 @@
-/** Planted bugs of joins and addresses. */
+/** Planted bugs in joining a cluster and in tracking node addresses. */
 import type { NodesMutant } from './mutant.ts'
 
 export const joinMutants: readonly NodesMutant[] = [

@@ -1,4 +1,4 @@
-/** Planted bugs of requests that come late, or never. */
+/** Planted bugs in the handling of requests that arrive late or never. */
 export const lateRequestMutants = [
   {
     name: 'a client hears that its request is too old',

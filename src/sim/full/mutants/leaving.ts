@@ -1,4 +1,4 @@
-/** Planted bugs of drains and removals. */
+/** Planted bugs in draining and removing nodes. */
 export const leavingMutants = [
   {
     name: 'a draining node is a target of repair',

@@ -6,7 +6,7 @@ export interface NodesMutant {
   /** The scenario in which it must be found, and within how many seeds. */
   readonly scenario: string
   readonly seedsMax: number
-  /** The kinds of anomaly by which it must be found. Left out for any. */
+  /** The kinds of anomaly that count as finding the bug. If omitted, any kind counts. */
   readonly kinds?: readonly string[]
   readonly edits: readonly Edit[]
 }

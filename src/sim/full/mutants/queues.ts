@@ -1,4 +1,4 @@
-/** Planted bugs of queues and of consumer groups with heartbeats. */
+/** Planted bugs in queues and in consumer groups that use the heartbeat protocol (KIP-848). */
 const core = 'src/queues/queue.ts'
 const stored = 'src/coordinator/groups/share/stored-queues.ts'
 const cameAgain = ['finished job came again', 'failed delivery forgotten', 'retry too early']

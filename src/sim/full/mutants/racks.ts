@@ -1,4 +1,4 @@
-/** Planted bugs of followers that serve consumers. */
+/** Planted bugs in fetching from followers. */
 export const rackMutants = [
   {
     name: 'a follower serves beyond the high watermark',

@@ -1,4 +1,4 @@
-/** Planted bugs of disks that have lost state, that rejoin, or that hang. */
+/** Planted bugs in the handling of disks that have lost state, that rejoin, or that hang. */
 import type { NodesMutant } from './mutant.ts'
 
 const takeBack = 'src/engine/recovery/take-back.ts'

@@ -1,4 +1,4 @@
-/** Planted bugs of the metadata log, and of restarts from the store. */
+/** Planted bugs in the object store's metadata log, and in restarts from the object store. */
 
 const log = 'src/engine/tiering/metadata-log.ts'
 const restoring = 'src/objects/restore/restoring.ts'

@@ -1,4 +1,4 @@
-/** Planted bugs of relays between zones. */
+/** Planted bugs in relaying between zones. */
 const appends = 'src/broker/relay/relayed-appends.ts'
 const inScenario = { scenario: 'nodes-zones', seedsMax: 12 }
 

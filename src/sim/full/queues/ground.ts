@@ -1,4 +1,4 @@
-/** What the clients of a simulated queue share: its configs, the oracle, and the way to the nodes. */
+/** State that the clients of a simulated queue share: the queue's configs, the oracle, and access to the nodes. */
 import type { Prng } from '../../../base/prng.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import type { Door } from '../../../broker/gateway/gateway.ts'
@@ -40,12 +40,12 @@ export class QueueGround {
   readonly plan: QueuePlan
   readonly client: KafkaClient
   readonly oracle: QueueOracle
-  /** Producers and the operator stop, and workers accept every job. */
+  /** If true, producers and the operator stop, and workers accept every job. */
   isDraining = false
   isOver = false
-  /** Workers take nothing, so that a backlog grows. */
+  /** If true, workers take no jobs, so that a backlog grows. */
   isResting = false
-  /** A node in trouble, which gets more than its share of the requests. */
+  /** A node that is suffering a fault. Clients send it a disproportionate share of their requests. */
   favorite: number | null = null
 
   constructor(run: NodesRun, plan: QueuePlan) {
@@ -59,7 +59,7 @@ export class QueueGround {
     return this.run.scheduler.nowMs
   }
 
-  /** The simulator's time at a time of the wall clock. */
+  /** Converts a wall-clock time to the simulator's time. */
   fromWallMs(wallMs: number): number {
     return this.nowMs + wallMs - this.run.scheduler.wallMs
   }
@@ -68,13 +68,13 @@ export class QueueGround {
     if (by > 0) this.run.count(`queues: ${what}`, by)
   }
 
-  /** Null if the node did not respond. */
+  /** Sends a request to a random node. Resolves to null if the node did not respond. */
   atAnyNode<T>(what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T | null> {
     const node = this.favorite !== null && this.run.prng.chance(0.5) ? this.favorite : this.client.anyNode()
     return orNull(this.client.visit(node, what, request))
   }
 
-  /** As HTTP and the text protocol do. */
+  /** Sends a request through a node's gateway, as HTTP and the text protocol do. */
   throughDoor<T>(what: string, request: (door: Door) => Promise<T>): Promise<T | null> {
     return this.atAnyNode(what, broker => request(broker.door('User:simulated')))
   }

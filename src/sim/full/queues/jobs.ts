@@ -13,7 +13,7 @@ import { type Letter, nameOf, type Stored } from './oracle.ts'
 import { addJobs, addJobsInTransactions } from './producers.ts'
 import { consumeShare, work } from './workers.ts'
 
-/** Above the 30 s for which a failed retry may keep dead letters locked. */
+/** Longer than the 30 s for which a failed retry may keep dead letters locked. */
 const drainLimitMs = 45_000
 const lookMs = 500
 
@@ -88,7 +88,10 @@ export class Jobs implements Feature {
     await insist(ground, async storage => (await setGroupConfigs({ storage, configs }, groupId, values)) === null)
   }
 
-  /** Retries dead letters until every job is accepted. Resolves to what is still wrong when the time is over, or null. */
+  /**
+   * Retries dead letters until every job is accepted, and then resolves to null. On timeout, resolves to the remaining
+   * problem.
+   */
   async #drain(): Promise<{ readonly kind: string; readonly text: string } | null> {
     const { ground } = this
     const untilMs = ground.nowMs + drainLimitMs
@@ -106,7 +109,7 @@ export class Jobs implements Feature {
     }
   }
 
-  /** Null if the queue says that nothing is left. */
+  /** Describes the remaining backlog. Returns null if the queue reports that it is empty. */
   async #backlog(): Promise<string | null> {
     const described = await this.ground.throughDoor('describe', ({ queues }) => queues.describe(groupId, jobsTopic))
     if (described === null) return 'no response'

@@ -1,6 +1,6 @@
 /**
- * Members of a consumer group with heartbeats (KIP-848), by Kafka's requests. They commit, stall, leave and die. No partition may have
- * two owners, no commit may be lost, and at the end every partition has an owner.
+ * Simulated members of a KIP-848 consumer group, which send Kafka requests. They commit, stall, leave and die. No
+ * partition may have two owners, no commit may be lost, and at the end every partition must have an owner.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
@@ -30,7 +30,7 @@ interface Member {
   readonly memberId: string
   epoch: number
   owned: readonly number[]
-  /** The coordinator cannot have removed it before this time. */
+  /** The coordinator cannot have removed the member before this time. */
   safeUntilMs: number
 }
 
@@ -39,7 +39,9 @@ export class Members implements Feature {
   readonly #client: KafkaClient
   readonly #partitions: number
   readonly #members = new Set<Member>()
-  /** By partition: the member that got it last, and the highest commit that was confirmed. */
+  /**
+   * By partition: the member that was assigned it last (`#owners`), and the highest confirmed commit (`#committed`).
+   */
   readonly #owners = new Map<number, Member>()
   readonly #committed = new Map<number, number>()
   #topicId = '' as TopicId
@@ -88,7 +90,7 @@ export class Members implements Feature {
   async #live(member: Member, assignor: string, prng: Prng): Promise<void> {
     const cluster = this.#cluster
     const happens = (chance: number) => !this.#isCalm && prng.chance(chance)
-    /** What it is to keep, while it has yet to give up the rest. */
+    /** The partitions that the member keeps after a pending revocation, or null if none is pending. */
     let kept: readonly number[] | null = null
     let mustReport = true
     while (!this.#isOver) {
@@ -117,7 +119,7 @@ export class Members implements Feature {
         member.epoch = response.memberEpoch
         const assigned = response.assignment?.topicPartitions.flatMap(({ partitions }) => partitions) ?? null
         if (assigned !== null) kept = member.owned.every(index => assigned.includes(index)) ? null : assigned
-        // The time to revoke is as long as a session, and heartbeats do not extend it.
+        // The rebalance timeout equals the session timeout, and heartbeats do not extend it during a revocation.
         if (kept === null) member.safeUntilMs = sentMs + sessionMs - leaseMs
         if (kept === null && assigned !== null) mustReport = await this.#gain(member, assigned)
       }
@@ -131,7 +133,7 @@ export class Members implements Feature {
     return this.#ask(apis.consumerGroupHeartbeat, 1, { groupId, memberId, memberEpoch: epoch, ...(isFull ? full : {}) })
   }
 
-  /** Resolves to whether it has new partitions. */
+  /** Takes over the newly assigned partitions and checks them. Resolves to whether there were any. */
   async #gain(member: Member, assigned: readonly number[]): Promise<boolean> {
     const cluster = this.#cluster
     const gained = assigned.filter(index => !member.owned.includes(index))

@@ -10,7 +10,7 @@ import type { Revival } from './oracle.ts'
 
 export type Action = (ground: QueueGround, prng: Prng) => Promise<unknown>
 
-/** A request that failed may still take effect for so long. */
+/** How long a failed request may still take effect. */
 const openOutcomeMs = 30_000
 const againMs = 200
 
@@ -24,7 +24,7 @@ export async function retryLetters(ground: QueueGround): Promise<number | null> 
   return outcome.retried
 }
 
-/** To the beginning, so that no job is skipped. */
+/** Resets the group's start offset in one partition to 0, so that no job is skipped. */
 export async function resetPartition(ground: QueueGround, prng: Prng): Promise<void> {
   const partitions = [{ partitionIndex: prng.between(0, ground.plan.partitions), startOffset: 0 as Offset }]
   const request = { groupId, topics: [{ topicName: jobsTopic, partitions }] }
@@ -43,7 +43,7 @@ export async function deleteGroup(ground: QueueGround): Promise<void> {
   if (isDeleted) ground.count('groups deleted')
 }
 
-/** As retention does, and also to records that are locked or wait. */
+/** Deletes records as retention does, including records that are locked or still waiting. */
 export async function deleteRecords(ground: QueueGround, prng: Prng): Promise<void> {
   const last = ground.oracle.deliveries.at(-1)
   if (last === undefined) return
@@ -56,17 +56,17 @@ export async function deleteRecords(ground: QueueGround, prng: Prng): Promise<vo
     ground.count('deletions of records')
 }
 
-/** The old topic's dead letters stay. */
+/** Deletes and recreates the jobs topic. The old topic's dead letters stay. */
 export async function replaceTopic(ground: QueueGround): Promise<void> {
   const old = ground.run.metadata?.byName.get(jobsTopic)
   await ground.throughDoor('delete the topic', door => door.deleteTopic(jobsTopic))
-  // A deletion whose outcome is open must not meet the drain.
+  // Repeats the deletion until it is confirmed, so that it cannot take effect late, while the queue drains.
   await insist(ground, async engine => old === undefined || (await engine.deleteTopic(old)) === 'UNKNOWN_TOPIC_ID')
   await createJobsTopic(ground)
   ground.count('topics replaced')
 }
 
-/** The dead-letter topic refuses every batch for a while. */
+/** Makes the dead-letter topic reject every batch for a while. */
 export async function refuseLetters(ground: QueueGround, prng: Prng): Promise<void> {
   const limit = (bytes: number) =>
     insist(ground, async engine => {
@@ -105,7 +105,10 @@ export async function insist(ground: QueueGround, change: (engine: Engine) => Pr
   }
 }
 
-/** Returns what to call with whether the action is known to be over. */
+/**
+ * Tells the oracle that an action which may revive records has begun. Returns a function to call when the request ends,
+ * with whether its outcome is known.
+ */
 export function beginRevival(ground: QueueGround, of: Revival['of']): (isOver: boolean) => void {
   const revival = { of, beganMs: ground.nowMs, endedMs: Number.POSITIVE_INFINITY }
   ground.oracle.revivals.push(revival)

@@ -1,18 +1,18 @@
 /**
- * Checks a queue against what its clients saw. Times are the simulator's. Two deliveries of one partition are ordered by their owner
- * epochs and lock ids; where a share consumer knows neither, only by time.
+ * Checks a queue against what its clients saw. All times are simulator times. Two deliveries of one partition are
+ * ordered by owner epoch and lock id. Deliveries to a share consumer, which lack those, are ordered by time.
  */
 
 export interface Job {
   readonly serial: number
   readonly key: string | null
-  /** 0 without a delay. */
+  /** The time at which the job becomes due, or 0 if it has no delay. */
   readonly dueMs: number
-  /** No worker may get it before: for a transaction, the time at which its commit was sent. */
+  /** No worker may receive the job before this time. For a transactional job, it is when the commit was sent. */
   visibleFromMs: number
 }
 
-/** One copy of a job in the log. A retry of a producer may store a second one. */
+/** One record of a job in the log. A producer retry may store the same job twice. */
 export interface Stored {
   readonly job: Job
   readonly partition: number
@@ -20,13 +20,16 @@ export interface Stored {
 }
 
 export interface Delivery extends Stored {
-  /** The leader locked the record between these times. */
+  /** The leader locked the record between `askedMs` and `lockedMs`. */
   readonly askedMs: number
   readonly lockedMs: number
   readonly ownerEpoch: number | null
   readonly lockId: number | null
   readonly count: number
-  /** Nobody else may get the record or its key before: the lock's earliest end, or when the worker let go. */
+  /**
+   * No other worker may get the record or its key before this time: the lock's earliest expiry, or when this worker
+   * gave the record up.
+   */
   heldUntilMs: number
   end: End | null
 }
@@ -34,13 +37,13 @@ export interface Delivery extends Stored {
 export interface End {
   readonly type: 'accept' | 'release' | 'reject'
   readonly sentMs: number
-  /** The least wait that a release asks for. */
+  /** The minimum redelivery delay that a release requests. */
   readonly delayMs: number
   confirmedMs: number | null
 }
 
 export interface Letter {
-  /** Null if the letter has no copy of the record. */
+  /** The job's serial number, or null if the dead letter does not include the record. */
   readonly serial: number | null
   readonly partition: number
   readonly offset: number
@@ -51,7 +54,7 @@ export interface Letter {
 export interface Revival {
   readonly of: 'all' | 'dead'
   readonly beganMs: number
-  /** It takes no effect after this. */
+  /** The action cannot take effect after this time. */
   endedMs: number
 }
 
@@ -65,14 +68,14 @@ export interface Violation {
   readonly text: string
 }
 
-/** Wall times are whole milliseconds. */
+/** Tolerance for wall-clock times, which are whole milliseconds. */
 const roundingMs = 2
 
 export class QueueOracle {
   readonly jobs: Job[] = []
   readonly deliveries: Delivery[] = []
   readonly revivals: Revival[] = []
-  /** A restore may have lost letters from before this time. */
+  /** A restore may have lost the dead letters written before this time. */
   lettersLostMs = Number.NEGATIVE_INFINITY
   readonly #rules: QueueRules
 
@@ -80,7 +83,7 @@ export class QueueOracle {
     this.#rules = rules
   }
 
-  /** The records of the log that no worker has accepted at their last delivery. */
+  /** Returns the records of `log` whose last delivery was not accepted. */
   unaccepted(log: readonly Stored[]): Stored[] {
     const byRecord = Map.groupBy(this.deliveries, nameOf)
     return log.filter(record => {
@@ -89,7 +92,7 @@ export class QueueOracle {
     })
   }
 
-  /** `log` and `letters` are what the two topics hold at the end. */
+  /** Yields all violations. `log` and `letters` are the final contents of the jobs topic and the dead-letter topic. */
   *violations(log: readonly Stored[], letters: readonly Letter[]): Generator<Violation> {
     const lettersAt = Map.groupBy(letters, ({ partition, offset }) => `${partition} ${offset}`)
     const diedMs = ({ job, partition, offset }: Stored) => {
@@ -119,7 +122,8 @@ export class QueueOracle {
     const keyed = this.deliveries.filter(({ job }) => job.key !== null)
     for (const [former, later] of pairsOf(keyed, keyOf))
       if (former.offset !== later.offset && isHeld(former, later)) yield violation('two locks on a key', former, later)
-    // A record that was deleted may have freed its key without a worker.
+    // Checks key order only among records still in the log, because a deleted record may have freed its key without any
+    // worker.
     const byRecord = Map.groupBy(keyed, nameOf)
     const deliveriesOf = (record: Stored) => byRecord.get(nameOf(record)) ?? []
     for (const records of Map.groupBy(log, keyOf).values()) {
@@ -140,14 +144,20 @@ export class QueueOracle {
     }
   }
 
-  /** A death counts only where its letter may be lost. Otherwise the letter must show it. */
+  /**
+   * Whether this delivery may have finished its record by `byMs`. A reject or an exhausted delivery limit counts only
+   * if the dead letter may have been lost. Otherwise the dead letter must prove it.
+   */
   #mayHaveEnded({ end, count, lockedMs }: Delivery, byMs: number): boolean {
     const type = end !== null && end.sentMs <= byMs ? end.type : null
     if (type === 'accept') return true
     return byMs < this.lettersLostMs && lockedMs <= byMs && (type === 'reject' || count >= this.#rules.deliveryLimit)
   }
 
-  /** `staysBehind`: a retried record waits behind its key, however long ago the retry was. */
+  /**
+   * Whether an operator action may have revived the record between `fromMs` and `toMs`. With `staysBehind`, any earlier
+   * retry counts too, because a retried record can wait behind its key indefinitely.
+   */
   #mayBeRevived(diedMs: number, fromMs: number, toMs: number, staysBehind = false): boolean {
     return this.revivals.some(({ of, beganMs, endedMs }) => {
       if (beganMs > toMs || (of === 'dead' && diedMs > endedMs)) return false
@@ -171,7 +181,7 @@ function isAfter(later: Delivery, former: Delivery): boolean {
   return later.askedMs > former.lockedMs
 }
 
-/** A new owner voids all locks. */
+/** Whether `former` still held its lock when `later` was delivered. A new owner epoch voids all locks. */
 function isHeld(former: Delivery, later: Delivery): boolean {
   return former.ownerEpoch === later.ownerEpoch && later.lockedMs < former.heldUntilMs
 }

@@ -21,7 +21,7 @@ export async function addJobs(ground: QueueGround, prng: Prng): Promise<void> {
   }
 }
 
-/** Commits, aborts, or leaves the transaction open and starts again. */
+/** Adds jobs in transactions. Each is committed, aborted, or left open while the producer reinitializes. */
 export async function addJobsInTransactions(ground: QueueGround, prng: Prng): Promise<void> {
   const server = new KafkaServer(ground.client)
   const transactionalId = 'adder'

@@ -13,7 +13,7 @@ import type { Delivery, End } from './oracle.ts'
 
 const againMs = 100
 const waitMs = 400
-/** Their numbers on the wire. */
+/** The wire values of the acknowledge types. */
 const shareTypes = { accept: 1, release: 2, reject: 3 } as const
 
 type Lock = Omit<Delivery, 'heldUntilMs' | 'end'>
@@ -22,7 +22,7 @@ export async function work(ground: QueueGround, prng: Prng): Promise<void> {
   while (!ground.isOver) {
     while (ground.isResting) await ground.run.sleep(againMs / 5)
     const request = { groupId, topic: jobsTopic, recordsMax: prng.pick([1, 3, 10]), waitMs }
-    // Noted at the node, so that deliveries count whose response is lost.
+    // Records deliveries at the node, so that those with a lost response count too.
     const taken = await ground.throughDoor('take', async ({ queues }) => {
       const askedMs = ground.nowMs
       const outcome = await queues.take(request)
@@ -65,7 +65,10 @@ async function handle(ground: QueueGround, prng: Prng, receipt: string, delivery
   if (await send(type, delayMs)) end.confirmedMs = ground.nowMs
 }
 
-/** Each session is with one leader, for one partition. It ends with a final request, or its consumer dies. */
+/**
+ * Runs a share consumer. Each of its sessions covers one partition at one leader, and ends with a final request or the
+ * consumer's death.
+ */
 export async function consumeShare(ground: QueueGround, prng: Prng, name: string): Promise<void> {
   for (let number = 0; !ground.isOver; number++) {
     const partition = prng.between(0, ground.plan.partitions)
@@ -114,7 +117,7 @@ async function shareSession(ground: QueueGround, prng: Prng, memberId: string, p
     const manner = drawManner(ground, prng)
     if (manner === 'dies') return
     if (manner === 'renews') {
-      // This consumer closes its session with the records in its hands instead.
+      // Instead of renewing, a share consumer closes its session while it still holds the records.
       for (const delivery of deliveries) delivery.heldUntilMs = ground.nowMs
       break
     }
@@ -162,7 +165,7 @@ function drawManner({ isDraining }: QueueGround, prng: Prng) {
   return isDraining || prng.chance(0.85) ? 'prompt' : prng.pick(['dies', 'stalls', 'renews'] as const)
 }
 
-/** Every twelfth job always fails. */
+/** Draws how a worker acknowledges a delivery. Every twelfth job always fails. */
 function drawEnd({ isDraining }: QueueGround, prng: Prng, { job }: Delivery): End['type'] {
   if (isDraining) return 'accept'
   if (job.serial % 12 === 5 || prng.chance(0.15)) return 'release'

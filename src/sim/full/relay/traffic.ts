@@ -1,7 +1,9 @@
 /**
- * Three producers and three consumers of each partition, whose requests are relayed: they are in three zones, or do not go to the leader.
- * Producers have five requests under way and retry. Every consumer must see each producer's batches first in the order in which they were
- * sent, those of an idempotent producer once, and no batch more often than its producer sent it.
+ * Three producers and three consumers for each partition. Their requests are relayed, because the clients are in three
+ * zones or ignore the leader. Producers keep five requests in flight and retry.
+ *
+ * Every consumer checks three things. The first occurrences of a producer's batches are in send order. An idempotent
+ * producer's batches occur once. No batch occurs more often than its producer sent it.
  */
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { sharedBrokerId } from '../../../cluster/shared-address.ts'
@@ -17,15 +19,15 @@ export const disklessTopic = 'zoned'
 export const replicatedTopic = 'beside'
 
 export interface Load {
-  /** Partitions by topic. */
+  /** The partition count of each topic. */
   readonly topics: Readonly<Record<string, number>>
   readonly batchBytes: readonly number[]
   readonly pauseMs: number
-  /** Consumers in this zone name it by `client.rack` alone. */
+  /** Consumers in this zone state their zone only through `client.rack`. */
   readonly rackZone: string | null
-  /** Clients have no zone, and a producer stays with any node until it gets an error. */
+  /** If true, clients have no zone, and a producer sends to an arbitrary node until it gets an error. */
   readonly ignoresLeaders?: boolean
-  /** Nothing fails, so no producer may get an error. Some use acks=1 or acks=0 then. */
+  /** If true, there are no faults, so no producer may get an error. Some producers then use acks=1 or acks=0. */
   readonly isCalm?: boolean
 }
 
@@ -35,22 +37,22 @@ interface Place {
 }
 
 interface Producer extends Place {
-  /** Its place in `zones`. */
+  /** The index of the producer's zone in `zones`. */
   readonly number: number
   readonly isIdempotent: boolean
   readonly acks: number
   acknowledged: number
-  /** By serial: how often it was sent. */
+  /** How often each batch was sent, by serial number. */
   readonly sends: number[]
 }
 
 interface Position extends Place {
   offset: number
-  /** The node that it was referred to. */
+  /** The preferred read replica that the consumer was referred to, or null. */
   replica: number | null
-  /** By producer: the serial that is new next. */
+  /** The next new serial number expected from each producer. */
   readonly next: number[]
-  /** By stamp: how often the batch has been read. */
+  /** How often each batch has been read, by its timestamp minus `#firstMs`. */
   readonly reads: number[]
 }
 
@@ -65,7 +67,9 @@ export class RelayTraffic {
   readonly #topics: readonly string[]
   readonly #producers: Producer[] = []
   readonly #positions: Position[] = []
-  /** A batch's timestamp tells its producer and its serial. */
+  /**
+   * The base of all batch timestamps. A timestamp's distance from it encodes the batch's producer and serial number.
+   */
   readonly #firstMs: number
   #producing = 0
   #state: 'running' | 'draining' | 'over' = 'running'
@@ -110,12 +114,12 @@ export class RelayTraffic {
     }
   }
 
-  /** Producers send nothing new. */
+  /** Makes the producers stop sending new batches. */
   drain(): void {
     this.#state = 'draining'
   }
 
-  /** After `drain`: what has not been acknowledged or read yet; null for nothing. */
+  /** After `drain`, describes what is not yet acknowledged or read. Null when all is done. */
   get unfinished(): string | null {
     if (this.#producing > 0) return `${this.#producing} producers wait for acknowledgements`
     for (const { topic, index, number, acknowledged } of this.#producers) {
@@ -138,7 +142,10 @@ export class RelayTraffic {
     for (; this.#goesOn; await this.#ground.sleep(metadataAgeMs)) await client.refresh(this.#topics)
   }
 
-  /** After an error it waits for the responses under way, and goes on from the first batch that is not acknowledged. */
+  /**
+   * Runs one producer. After an error it waits for the requests in flight, and then resends from the first
+   * unacknowledged batch.
+   */
   async #produce(client: ZoneClient, producer: Producer, draw: () => number): Promise<void> {
     let sent = 0
     while (this.#goesOn && (this.#state === 'running' || producer.acknowledged < sent)) {
@@ -160,7 +167,7 @@ export class RelayTraffic {
         sent = Math.max(sent, serial + 1)
         const paused = this.#ground.sleep(2 * this.#load.pauseMs * draw())
         await Promise.all([paused, underWay.length >= inFlightMax ? underWay.shift() : null])
-        // It reads all responses that have come together before it sends again.
+        // Lets the producer process all responses that arrived together before it sends again.
         await this.#ground.sleep(0.01)
       }
       await Promise.all(underWay)
@@ -191,7 +198,7 @@ export class RelayTraffic {
     ground.count(error === 'NONE' ? 'zones: bytes produced' : `zones: ${error}`, error === 'NONE' ? batch.length : 1)
     const hint = told?.currentLeader.leaderId ?? -1
     const rackOf = (nodeId: number) => ground.machines.get(nodeId)?.rack
-    // A node that is serving knows itself to be up, unless it has been cut off.
+    // A serving node considers itself up, unless it has been partitioned from the cluster.
     if (topic === disklessTopic && hint >= 0 && rackOf(leader) === client.zone && this.#isUpForItself(leader)) {
       ground.count('zones: hints')
       if (rackOf(hint) !== client.zone && response?.nodeEndpoints.length !== 0)
@@ -205,7 +212,7 @@ export class RelayTraffic {
     return nodes?.some(one => one.nodeId === nodeId && one.isUp) === true
   }
 
-  /** One fetch at a time from one node, for all partitions that it serves. */
+  /** Fetches from one node, one request at a time, for all partitions that the node serves. */
   async #consume(client: ZoneClient, nodeId: number, positions: readonly Position[], isByRack: boolean): Promise<void> {
     const ground = this.#ground
     const sourceOf = ({ topic, index, replica }: Position) => replica ?? client.partition(topic, index)?.leaderId ?? -1
@@ -242,7 +249,7 @@ export class RelayTraffic {
       if (kafkaErrorName(errorCode) === 'OFFSET_OUT_OF_RANGE')
         this.#ground.broken('offset out of range', `${position.topic}-${position.index} at ${offsets[at]}`)
       if (errorCode !== 0 || preferredReadReplica >= 0) {
-        // As Java's consumer, it reads only from a node that the metadata lists as a replica.
+        // Like Java's consumer, it reads only from a node that the metadata lists as a replica.
         if (preferredReadReplica >= 0) await client.refresh(this.#topics)
         const isListed = client.partition(position.topic, position.index)?.replicaNodes.includes(preferredReadReplica)
         position.replica = isListed === true ? preferredReadReplica : null
@@ -274,7 +281,10 @@ export class RelayTraffic {
     this.#ground.count('zones: bytes consumed', bytes.length)
   }
 
-  /** At the leader that the metadata names, the log and the current epoch end at or after what has been read. */
+  /**
+   * Checks at the leader named in the metadata that neither the log nor the current leader epoch ends before the
+   * consumer's position.
+   */
   async #checkEnd(client: ZoneClient, { topic, index, offset }: Position): Promise<void> {
     const { leaderId = -1, leaderEpoch = -1 } = client.partition(topic, index) ?? {}
     const latest = { partitionIndex: index, currentLeaderEpoch: leaderEpoch, timestamp: listOffsetsTimes.latest }

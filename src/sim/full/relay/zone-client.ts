@@ -1,4 +1,7 @@
-/** A client in a zone: its metadata, and its connections, on which responses come in the order of the requests. */
+/**
+ * A client in a zone, with its cached metadata and its connections. On each connection, responses arrive in request
+ * order.
+ */
 import type { BufferPool } from '../../../base/buffer-pool.ts'
 import type { Prng } from '../../../base/prng.ts'
 import { ropeOf, sliceRope } from '../../../base/rope.ts'
@@ -21,7 +24,7 @@ interface ServingLife {
   readonly engine: Pick<Storage, 'nodes'> | null
 }
 
-/** What the clients need of a run. */
+/** The parts of a run that the clients need. */
 export interface ZoneGround {
   readonly prng: Prng
   readonly memory: BufferPool
@@ -70,7 +73,7 @@ export class ZoneClient {
     return this.#prng.pick([...this.#ground.machines.keys()])
   }
 
-  /** As real clients do, it accepts another leader unless the epoch is lower. */
+  /** Refreshes the metadata. Like a real client, it accepts a new leader unless its leader epoch is lower. */
   async refresh(topics: readonly string[]): Promise<void> {
     const nodeId = this.#ground.hasOneAddress ? sharedBrokerId : this.anyNode()
     const request = { topics: topics.map(name => ({ name })), allowAutoTopicCreation: false }
@@ -82,7 +85,10 @@ export class ZoneClient {
     }
   }
 
-  /** Null if the connection ends first. The request reaches the node within the call. */
+  /**
+   * Resolves to the response, or to null if the connection closes first. The request reaches the node synchronously,
+   * during this call.
+   */
   send<A extends Api>(nodeId: number, api: A, version: number, body: Draft<A['request']>, isInOrder = true) {
     const ground = this.#ground
     const connection = this.connectionTo(nodeId)
@@ -118,7 +124,7 @@ export class ZoneClient {
     return null
   }
 
-  /** The same object until it is closed. */
+  /** Returns the same connection object until it is closed, or null if the node is not serving. */
   connectionTo(nodeId: number): Connection | null {
     const known = this.#connections.get(nodeId)
     if (known !== undefined && !known.closed.signal.aborted) return known.life.isServing ? known : this.#close(known)

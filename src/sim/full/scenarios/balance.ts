@@ -1,4 +1,4 @@
-/** Whole nodes with all features together, while the balancer moves their partitions. */
+/** A scenario with all features enabled, in which the balancer moves partitions between whole nodes. */
 import type { NodeId } from '../../../base/ids.ts'
 import { loadOf } from '../../../cluster/node-load.ts'
 import { anyFault } from '../faults.ts'

@@ -1,4 +1,7 @@
-/** Changes of the metadata that are overtaken by more commands than it remembers, as in the failover of thousands of partitions. */
+/**
+ * A scenario in which a metadata change is overtaken by more commands than the metadata remembers outcomes for, as in a
+ * failover of thousands of partitions.
+ */
 import { rememberedOutcomesMax } from '../../../cluster/metadata.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import type { Engine } from '../../../engine/engine.ts'
@@ -34,7 +37,7 @@ async function createBehindFlood(run: NodesRun, name: string): Promise<void> {
     controller.node.propose({ do: 'takeSegmentId' }),
   )
   await run.complete(Promise.allSettled(commands), startLimitMs)
-  // Then the asker gets a snapshot in place of the entries.
+  // Makes the requesting node catch up from a snapshot instead of from log entries.
   if (run.prng.chance(0.5)) for (const engine of run.engines) if (engine !== asker) engine.node.saveSnapshot()
   await run.pass(200)
   run.heal()

@@ -1,4 +1,7 @@
-/** Whole nodes whose topics are stored ones, the internal topics too. No record may be lost, whatever happens to the disks. */
+/**
+ * Scenarios in which all topics, including the internal ones, have `tidelog.flush=store`. No record may be lost,
+ * whatever happens to the disks.
+ */
 import type { Prng } from '../../../base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
@@ -24,7 +27,7 @@ import { type NodesRun, type NodesScenario, topicName } from '../run.ts'
 
 const takeoverLimitMs = 60_000
 
-/** Objects are small and frequent, so that a short run trims, rolls and evicts. */
+/** Makes objects small and frequent, so that even a short run trims journals, rolls segments and evicts cached data. */
 export function storedTuning(prng: Prng): Partial<NodeTuning> {
   const archive = {
     ...archiveSettings,
@@ -46,7 +49,10 @@ const journalsOf = (run: NodesRun) => [...(run.metadata?.journals.records.values
 
 const isJournalPut = ({ kind, key }: StoreRequest) => kind === 'put' && parseJournalKey(key)?.number != null
 
-/** The next put of a writer, before it has reached the store. Null if none comes. */
+/**
+ * Waits until a writer issues its next journal put, which has then not yet reached the store. Returns that journal, or
+ * null on timeout.
+ */
 async function nextPut(run: NodesRun): Promise<Journal | null> {
   let found: Journal | null = null
   bucketOf(run).intercept = request => {
@@ -61,8 +67,9 @@ async function nextPut(run: NodesRun): Promise<Journal | null> {
 }
 
 /**
- * The writer hears nothing of the other nodes, and its puts hang before or after they reach the store, some or all of them. It wakes up during
- * the takeover, or when its folder has been cleaned. Clients reach it all the time.
+ * Partitions a writer from the other nodes, and makes some or all of its puts hang, before or after they reach the
+ * store. The writer resumes during the takeover, or after its journal folder has been cleaned. Clients can reach it
+ * throughout.
  */
 async function freezeWriter(run: NodesRun): Promise<void> {
   const { prng } = run
@@ -91,7 +98,10 @@ async function freezeWriter(run: NodesRun): Promise<void> {
   run.heal()
 }
 
-/** The node that takes over is killed after some of its requests; or these hang until a second node has begun. */
+/**
+ * Kills a writer and disturbs the takeover of its journal. The node that takes over is killed after some of its
+ * requests, or one request hangs until a second node has begun a takeover.
+ */
 async function disturbTakeover(run: NodesRun): Promise<void> {
   const { prng } = run
   const bucket = bucketOf(run)
@@ -117,7 +127,10 @@ async function disturbTakeover(run: NodesRun): Promise<void> {
   run.start(taker)
 }
 
-/** Its sealed segment is nowhere but in its journal, and the next writer may not have the producers yet. */
+/**
+ * Moves a partition, and then kills the former writer and wipes its disk. Its sealed segment exists only in its
+ * journal, and the next writer may not have the producer state yet.
+ */
 async function killAfterMove(run: NodesRun): Promise<void> {
   const partition = () => run.metadata?.topicNamed(topicName)?.partitions[0]?.chain.at(-1)
   const before = partition()
@@ -130,7 +143,7 @@ async function killAfterMove(run: NodesRun): Promise<void> {
   await replaceDisk(run, before.writer)
 }
 
-/** The writer is back before the controller has missed it. */
+/** Restarts a writer so quickly that the controller does not notice its absence. */
 async function restartWriter(run: NodesRun): Promise<void> {
   const journal = await nextPut(run)
   if (journal === null) return
@@ -142,7 +155,10 @@ async function restartWriter(run: NodesRun): Promise<void> {
   await run.until(() => run.machine(journal.nodeId).life?.isServing === true, startLimitMs)
 }
 
-/** The put of a shared object hangs while its writer is wrongly suspected. The trim that follows it comes during or just after the takeover. */
+/**
+ * Holds the put of a shared object while its writer is wrongly suspected to be dead. The journal trim that follows the
+ * put then comes during or just after the takeover.
+ */
 async function delayTrim(run: NodesRun): Promise<void> {
   const bucket = bucketOf(run)
   const journal = await nextPut(run)
@@ -168,7 +184,7 @@ async function delayTrim(run: NodesRun): Promise<void> {
 }
 
 async function replaceDisk(run: NodesRun, nodeId: number): Promise<void> {
-  // The metadata quorum needs the other two.
+  // Wipes the disk only if all three voters are up, because the metadata quorum needs the other two.
   const isWhole = () =>
     run.engines.length === run.nodeIds.length && run.engines.every(one => one.quorum().voters.length === 3)
   const isWiped = isWhole()
@@ -210,7 +226,7 @@ async function badWeather(run: NodesRun): Promise<void> {
   bucketOf(run).heal()
 }
 
-/** Some connections are dropped without a word, before or after their requests have reached the store. */
+/** Silently drops some connections to the object store, before or after their requests have reached it. */
 async function dropRequests(run: NodesRun): Promise<void> {
   let left = run.prng.between(1, 6)
   bucketOf(run).intercept = ({ key }) => {
@@ -225,7 +241,10 @@ async function dropRequests(run: NodesRun): Promise<void> {
 
 const anyTrouble = ({ prng }: NodesRun) => prng.pick(['STORE_BUSY', 'STORE_DENIED', 'silent'] as const)
 
-/** A writer or the controller loses the store, and gets it back at any moment of the move or after it. */
+/**
+ * Cuts a writer or the controller off from the object store. Access returns at a random moment while its work moves to
+ * another node, or afterwards.
+ */
 async function cutFromStore(run: NodesRun): Promise<void> {
   const { prng } = run
   const nodeId = prng.chance(0.5) ? run.engines[0]?.node.leader : (await nextPut(run))?.nodeId
@@ -241,7 +260,7 @@ async function cutFromStore(run: NodesRun): Promise<void> {
   await run.mustBeHealthy(nodeId)
 }
 
-/** All nodes lose the store at once, and none of them may give up its journal. */
+/** Makes the object store unavailable to all nodes at once. No node may give up its journal. */
 async function storeOutage(run: NodesRun): Promise<void> {
   await run.mustTake(takeoverLimitMs)
   const open = () => journalsOf(run).flatMap(({ id, state }) => (state === 'open' ? id : []))
@@ -254,7 +273,7 @@ async function storeOutage(run: NodesRun): Promise<void> {
   bucketOf(run).heal()
 }
 
-/** The nodes start again on a copy of their bucket, in a store that ignores "only if new". */
+/** Restarts the nodes as if on a copy of their bucket, in a store that ignores conditional puts and so cannot fence. */
 async function moveToUnfitStore(run: NodesRun): Promise<void> {
   const bucket = bucketOf(run)
   const restartAll = async (overwrites: boolean) => {
@@ -275,7 +294,7 @@ async function moveToUnfitStore(run: NodesRun): Promise<void> {
   await run.mustTake(takeoverLimitMs)
 }
 
-/** All disks are lost at some moment, perhaps during another fault, and node 1 is restored from the store. */
+/** Destroys all disks at a random moment, perhaps during another fault, and restores node 1 from the object store. */
 export async function loseAllDisks(run: NodesRun): Promise<void> {
   const { prng } = run
   const bucket = bucketOf(run)
@@ -283,7 +302,7 @@ export async function loseAllDisks(run: NodesRun): Promise<void> {
     run.kill(prng.pick(run.nodeIds))
     await run.pass(2500 * prng.float())
   }
-  // The metadata log lags behind the journals.
+  // Sometimes blocks puts of the metadata log, so that it lags behind the journals.
   const slow = prng.chance(0.6)
   bucket.intercept = ({ kind, key }) =>
     slow && kind === 'put' && /\/[lm]\//.test(key) ? { until: new Promise(() => {}), isAfter: false } : null
@@ -308,13 +327,16 @@ export async function loseAllDisks(run: NodesRun): Promise<void> {
   await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)
 }
 
-/** Segments end early, so that there are runs of small ones to merge. */
+/** Rolls segments early, so that there are consecutive small segments to merge. */
 function rollingTuning(prng: Prng): Partial<NodeTuning> {
   const { archive = archiveSettings, ...rest } = storedTuning(prng)
   return { ...rest, archive: { ...archive, rollMs: prng.pick([60, 200]) } }
 }
 
-/** Waits for a request about an object of compaction or the merger, and for a moment after it. Resolves to the node that made the object. */
+/**
+ * Waits for a store request on an object written by compaction or the merger, and then a moment longer. Resolves to the
+ * node that wrote the object, or to null on timeout.
+ */
 async function nextRewrite(run: NodesRun): Promise<number | null> {
   let found: number | null = null
   let left = run.prng.between(1, 4)
@@ -329,7 +351,7 @@ async function nextRewrite(run: NodesRun): Promise<number | null> {
   return found
 }
 
-/** In the middle of a rewrite its node is killed or cut off, or the store goes away. */
+/** In the middle of a rewrite, kills or partitions the rewriting node, or makes the object store unavailable. */
 async function disturbRewrite(run: NodesRun): Promise<void> {
   const nodeId = await nextRewrite(run)
   if (nodeId === null) return
@@ -352,7 +374,8 @@ const rewritten = { ...stored, tuning: rollingTuning, hasTable: true, hasTransac
 
 function troubles(faults: readonly ((run: NodesRun) => Promise<void>)[], countMax = 6): NodesScenario['run'] {
   return async run => {
-    // All nodes know the topics by now. Their creation is acknowledged only when the store has it.
+    // Waits until the topics' creation is in the object store. All nodes already know the topics, but a creation is
+    // acknowledged only once it is stored.
     const applied = run.metadata?.applied ?? 0
     await run.until(() => run.engines.some(({ node }) => node.stored.has(applied)), startLimitMs)
     for (let count = run.prng.between(2, countMax); count > 0 && !run.isBroken; count--) {

@@ -1,4 +1,7 @@
-/** Clients that do not talk to the leader: their batches are forwarded, or all their requests go to one address. */
+/**
+ * Scenarios with clients that do not talk to the leader: their batches are forwarded, or all their requests go to one
+ * shared address.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import { anyFault } from '../faults.ts'
 import { disklessTopic, type Load, replicatedTopic } from '../relay/traffic.ts'
@@ -16,13 +19,16 @@ const loadOf = (run: NodesRun, isCalm: boolean): Load => ({
   isCalm,
 })
 
-/** How often leaders have changed, coordinators among them. */
+/** The total number of leader changes so far, including those of the coordinators' partitions. */
 function leaderChanges({ metadata }: NodesRun): number {
   const partitions = [...(metadata?.topics.values() ?? [])].flatMap(topic => topic.partitions)
   return partitions.reduce((sum, { leaderEpoch }) => sum + leaderEpoch, 0)
 }
 
-/** Of any topic, by an election or a reassignment. It may overtake the move before it. */
+/**
+ * Moves the leader of a random partition by an election or a reassignment. It does not wait, so a move may overtake the
+ * previous one.
+ */
 function moveLeader(run: NodesRun): void {
   const { prng } = run
   const engine = run.engines.length === 0 ? undefined : prng.pick(run.engines)
@@ -34,11 +40,11 @@ function moveLeader(run: NodesRun): void {
     prng.chance(0.7) || topic.settings.flush === 'store'
       ? engine.electLeaders(topic.id, [{ partition, leader: prng.pick(replicas) }])
       : engine.reassign(topic.id, [{ partition, replicas: shuffled.slice(0, 3) }])
-  // Its node may stop meanwhile.
+  // Ignores errors, because the node that handles the request may stop meanwhile.
   moving.catch(() => {})
 }
 
-/** By the processes that still run. */
+/** Counts the batches forwarded by the processes that are still running. */
 function countForwarded(run: NodesRun): void {
   for (const { life } of run.machines.values())
     run.count('batches forwarded', life?.broker?.relay?.forwardedBatches ?? 0)

@@ -1,6 +1,7 @@
 /**
- * Consumers of many partitions of which few are busy, so that fetches skip the others (`broker/records/idle-partitions.ts`). Each node has one
- * consumer with a session and one without. What they are told is compared with what the node knew before it responded.
+ * A scenario with consumers of many partitions, few of them busy, so that fetches skip the rest
+ * (`broker/records/idle-partitions.ts`). Each node has one consumer with a fetch session and one without. Their
+ * responses are compared with what the node knew before it responded.
  */
 import { ropeOf } from '../../../base/rope.ts'
 import { wholeBatches } from '../../../broker/records/fetch-read.ts'
@@ -13,7 +14,7 @@ import { KafkaClient, orNull } from '../kafka-client.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 
 const topic = 'sparse'
-/** A fetch without a session skips nothing unless it has eight. */
+/** Enough for each node to lead eight: a fetch without a session skips nothing unless it has that many partitions. */
 const partitions = 27
 const waitMs = 600
 
@@ -21,9 +22,9 @@ type Facts = Pick<PartitionStore, 'leader' | 'leaderEpoch' | 'highWatermark' | '
 
 interface Position {
   offset: number
-  /** As the session has it. */
+  /** The fetch offset that the session holds, or null if none was sent yet. */
   sentOffset: number | null
-  /** As last told. */
+  /** The high watermark and log start offset from the latest response. */
   highWatermark: number
   logStartOffset: number
 }
@@ -92,7 +93,10 @@ class Consumer {
     }
   }
 
-  /** Of the partitions that had no error. A node that is declared down wakes no fetch, so only the next one must say that it does not lead. */
+  /**
+   * Checks that the consumer has learned everything in `earlier`, for the partitions that had no error. A node that is
+   * declared down wakes no fetch, so only the next fetch must report that the node no longer leads.
+   */
   #check(earlier: readonly Facts[], kind: 'change not told' | 'fetch not woken'): void {
     const now = this.#facts()
     for (const [index, told] of this.#positions) {
@@ -116,7 +120,7 @@ class Consumer {
   }
 }
 
-/** Appends a record to some partition, or deletes all that it has. */
+/** Appends a record to a random partition, or deletes all of that partition's records. */
 async function change(run: NodesRun, client: KafkaClient): Promise<void> {
   const index = run.prng.between(0, partitions - 1)
   const node = await client.findLeader(topic, index)

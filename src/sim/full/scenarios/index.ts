@@ -1,4 +1,4 @@
-/** Whole nodes under faults, each kind alone and all together. */
+/** The whole-node scenarios. Those defined here apply each kind of fault alone, and all kinds together. */
 
 import { anyFault, crash, part, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
@@ -19,7 +19,7 @@ import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'
 import { zoneScenarios } from './zones.ts'
 
-/** Until a node counts as gone, and others have its part. */
+/** Time limit for a dead node to be detected and for other nodes to take over its work. */
 const awayLimitMs = 30_000
 
 const kills: NodesScenario = {
@@ -107,7 +107,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...refusedDiskScenarios,
 ]
 
-/** So many troubles, with some peace between them. */
+/** Injects a fault a random number of times, with a pause before each. */
 async function again(run: NodesRun, trouble: () => Promise<void>): Promise<void> {
   for (let count = run.prng.between(2, 12); count > 0 && !run.isBroken; count--) {
     await run.pass(run.prng.pick([50, 300, 300, 1500]) * run.prng.float())

@@ -48,7 +48,7 @@ async function cutJoin(run: NodesRun, joiner: Joiner): Promise<void> {
   run.start(victim)
 }
 
-/** Around its registration. */
+/** In half of the cases, cuts the new node's power at about the time it registers. */
 function failSoon(run: NodesRun, { nodeId }: Machine): void {
   if (run.prng.chance(0.5)) return
   run.scheduler.after(run.prng.pick([20, 200]) * run.prng.float(), () => {
@@ -115,7 +115,10 @@ const knows = (from: Machine | undefined, to: Machine | undefined) =>
     ({ nodeId, host, port }) => nodeId === to?.nodeId && host === to.address.host && port === to.address.port,
   ) === true
 
-/** As over sockets: a node reaches those whose address it knows, and those that a connected node is connected with. */
+/**
+ * Limits connections as real sockets would: a node reaches the nodes whose address it knows, and those that one of its
+ * connected peers is connected to.
+ */
 function connectByAddress(run: NodesRun): void {
   const peersOf = (nodeId: NodeId) => run.machines.get(nodeId)?.life?.engine?.node.connectedPeers ?? []
   run.links.finds = (from, to) =>

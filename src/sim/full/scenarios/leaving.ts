@@ -1,4 +1,4 @@
-/** Nodes that are drained, removed, replaced and rebooted. */
+/** Scenarios in which nodes are drained, removed, replaced and rebooted. */
 
 import { TidelogError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/ids.ts'
@@ -95,7 +95,7 @@ const cost: NodesScenario = {
   run: async run => {
     await createHistory(run, 'history', 3)
     const leaving = run.shuffledNodeIds().slice(0, 2)
-    // One after the other: until its own drain begins, a node rightly takes the other's replicas.
+    // Drains one node at a time, because a node may legitimately take the other's replicas until its own drain begins.
     for (const [at, nodeId] of leaving.entries()) await measureDrain(run, nodeId, leaving.slice(0, at + 1))
   },
 }
@@ -261,21 +261,21 @@ export async function retire(run: NodesRun, nodeId: number): Promise<void> {
   await remove(run, nodeId)
 }
 
-/** Until there are sealed segments, also of a topic with one replica. */
+/** Runs until there are sealed segments, including some of a topic with one replica. */
 async function warmUp(run: NodesRun): Promise<void> {
   await createHistory(run, 'single', 1)
   await run.pass(1500 * run.prng.float())
 }
 
-// ── the operator, who repeats a request that gets no response
+// ── the operator, which retries requests that get no response
 
-/** A disk that was full gets no replicas for a while. */
+/** A long time limit, because a disk that was full gets no replicas for a while. */
 const limitMs = 90_000
 const responseMs = 12_000
 
 type Action = DepartureRequest['action']
 
-/** Null without a response. */
+/** Sends the request to a random serving node. Resolves to null if there is no response. */
 function send(run: NodesRun, nodeId: number, action: Action, acceptsDataLoss = false) {
   if (run.engines.length === 0) return Promise.resolve(null)
   const { health } = run.prng.pick(run.engines)
@@ -309,7 +309,10 @@ const drainOf = (run: NodesRun, nodeId: number) =>
 const isDrained = (run: NodesRun, nodeId: number) => drainOf(run, nodeId)?.isRemovable === true
 const isRemoved = (run: NodesRun, nodeId: number) => run.metadata?.nodes.has(nodeId as NodeId) === false
 
-/** A kill of the node or of the controller, a full disk, or any other fault; in most runs none. */
+/**
+ * Interrupts a drain or removal at random: kills the node or the controller, fills a disk, injects any other fault, or
+ * often does nothing.
+ */
 async function interrupt(run: NodesRun, nodeId: number): Promise<void> {
   const { prng } = run
   await run.pass(prng.pick([2, 30, 300]) * prng.float())
@@ -330,7 +333,10 @@ async function drain(run: NodesRun, nodeId: number): Promise<void> {
   await must(run, nodeId, 'drain')
 }
 
-/** Asks for the removal again and again from the first moment on: it must be refused for as long as it would take a last replica. */
+/**
+ * Requests the node's removal repeatedly, from the start of its drain. The removal must be refused as long as it would
+ * lose a last replica.
+ */
 async function remove(run: NodesRun, nodeId: number): Promise<void> {
   run.machine(nodeId).mayBeRefused = true
   let isInterrupted = false
@@ -355,7 +361,10 @@ async function remove(run: NodesRun, nodeId: number): Promise<void> {
   run.count('nodes removed')
 }
 
-/** The node dies with its disk. Its removal must be refused if that disk had a last replica, and is then repeated with the loss accepted. */
+/**
+ * Kills the node for good, with its disk, and removes it. If that disk had a last replica, the removal must be refused,
+ * and is then repeated with the data loss accepted.
+ */
 async function removeDead(run: NodesRun, nodeId: number): Promise<void> {
   await takeDown(run, nodeId)
   run.takeAway(nodeId)
@@ -366,7 +375,7 @@ async function removeDead(run: NodesRun, nodeId: number): Promise<void> {
   for (const untilMs = run.scheduler.nowMs + limitMs; !run.isBroken && !isRemoved(run, nodeId); ) {
     const { message } = await ask(run, nodeId, 'remove dead', accepts)
     if (run.scheduler.nowMs > untilMs) return run.broken('no removal', `node ${nodeId}: ${message}`)
-    // Only the topic with one replica may lose anything.
+    // Accepts the loss only if it is limited to the topic with one replica.
     accepts ||= /^only node \d+ has (offsets [^,;]* of single-\d+(, | and \d+ more|; ))+/.test(message ?? '')
     await run.pass(100)
   }
@@ -397,7 +406,7 @@ async function createHistory(
   for (let round = 0; round < 3; round++) await writeSegments(run, name)
 }
 
-/** One more sealed segment in each partition that has a leader. */
+/** Writes and seals one more segment in each partition that has a leader. */
 async function writeSegments(run: NodesRun, name: string): Promise<void> {
   const led = () =>
     run.engines.flatMap(engine =>
@@ -418,7 +427,7 @@ interface Sealed {
   readonly segment: Segment
 }
 
-/** Those with retained records. */
+/** The sealed segments that hold retained records. */
 function sealedSegments({ metadata }: NodesRun): Sealed[] {
   return [...(metadata?.topics.values() ?? [])].flatMap(({ id: topicId, name, isDeleting, partitions }) =>
     (isDeleting ? [] : partitions).flatMap(({ chain, logStartOffset }, index) =>
@@ -441,10 +450,10 @@ function onNoOtherDisk(run: NodesRun, nodeId: number): Sealed[] {
   )
 }
 
-/** Counts the whole copies that are made from now on. `look` is to be called after every event. */
+/** Tracks the sealed segments that are copied to a new replica from now on. Call `look` after every event. */
 class Copies {
   readonly made: { readonly to: NodeId; readonly segment: Segment }[] = []
-  /** Replicas that have been seen, of segments that the object store lacked then. */
+  /** The replicas of segments that were not in the object store when first seen. */
   readonly outsideStore: { readonly nodeId: NodeId; readonly bytes: number }[] = []
   readonly #run: NodesRun
   #replicas = new Map<number, readonly NodeId[]>()

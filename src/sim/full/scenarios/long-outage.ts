@@ -1,4 +1,4 @@
-/** The object store is away for longer than a producer's delivery timeout. */
+/** A scenario in which the object store is unavailable for longer than a producer's delivery timeout. */
 import type { SimulatedBucket } from '../../fakes/object-store.ts'
 import { deliveryMs, ExpiringProducer } from '../expiring-producer.ts'
 import type { NodesScenario } from '../run.ts'

@@ -1,4 +1,6 @@
-/** Whole nodes after losses that no quorum survives: `tidelog cluster recover`, and backups that lie far apart. */
+/**
+ * Scenarios with losses that no quorum survives: `tidelog cluster recover`, and restores from backups taken far apart.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import { flattenRope, ropeOf, sliceRope } from '../../../base/rope.ts'
 import { isReplica, type Partition } from '../../../chain/segment.ts'
@@ -48,7 +50,7 @@ const votersLost: NodesScenario = {
   },
 }
 
-/** `order`: all nodes, the survivors first. */
+/** Destroys all nodes but `survivors`, and recovers the cluster. `order` lists all nodes, the survivors first. */
 async function loseMajority(
   run: NodesRun,
   ledger: Ledger,
@@ -109,7 +111,7 @@ const partitionLost: NodesScenario = {
       return run.broken('no refusal', 'a cluster with a controller is recovered')
     await recoverPartitions(run, survivors)
     await run.pass(2000 * prng.float())
-    // They were only thought to be lost.
+    // Restarts the nodes that were presumed lost.
     for (const nodeId of lost) run.start(nodeId)
     await allServe(run)
     await giveUpLostSegments(run)
@@ -171,7 +173,7 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   const firstMs = scheduler.nowMs
   for (const nodeId of run.shuffledNodeIds()) {
     const engine = run.machine(nodeId).life?.engine as Engine
-    // A snapshot cannot be cut back as a log can.
+    // Sometimes saves a metadata snapshot first, because a snapshot cannot be truncated as a log can.
     if (prng.chance(0.5)) await run.complete(engine.saveMetadata(), startLimitMs)
     const had = whatTheyHave(run, [nodeId])
     const files = (await run.complete(takeBackup(engine.backups), startLimitMs))?.value ?? 'it does not end'
@@ -190,7 +192,7 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   const voters: number[] = run.engines[0]?.quorum().voters.map(({ nodeId }) => nodeId) ?? []
   await destroy(run, ledger, run.nodeIds)
   for (const { nodeId, files } of taken) await run.machine(nodeId).restore(files)
-  // A backup has no addresses, so the manual has every node start with `--peers`.
+  // A backup contains no addresses, so the manual says to start every node with `--peers`.
   for (const machine of run.machines.values()) machine.hasJoined = false
   const newest = taken.at(-1) as (typeof taken)[number]
   if (!voters.includes(newest.nodeId)) run.count('newest backups of learners')
@@ -213,7 +215,7 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
     atMs + (isRelaxed ? unsyncedMsMax : 0) < firstMs ? 'it was acknowledged before the first backup' : null,
   )
   await run.pass(1000)
-  // What only the newest backup has is either there, or named in its node's log.
+  // A record that only the newest backup has must either survive or be reported as missing in that node's log.
   await ledger.check((book, entry) => {
     const isNamed = run.machine(newest.nodeId).warnings.some(text => namesOffset(text, book, entry))
     const why = newest.had.whyKept(book, entry)
@@ -235,7 +237,7 @@ export async function beginLedger(run: NodesRun): Promise<Ledger> {
   return ledger
 }
 
-/** The nodes end at once. */
+/** Stops the ledger's producers and kills the nodes at the same moment. */
 async function destroy(run: NodesRun, ledger: Ledger, nodeIds: readonly number[]): Promise<void> {
   ledger.stop()
   for (const nodeId of nodeIds) run.kill(nodeId)
@@ -244,7 +246,10 @@ async function destroy(run: NodesRun, ledger: Ledger, nodeIds: readonly number[]
   run.forgetMetadata()
 }
 
-/** By the chain cores of these nodes and what they have applied: not by anything that a recovery works out. */
+/**
+ * Captures the topics and records that these nodes hold. It reads their chain cores and applied metadata directly, so
+ * it is independent of what a recovery computes.
+ */
 function whatTheyHave(run: NodesRun, nodeIds: readonly number[]) {
   const nodes = run.engines.filter(({ nodeId }) => nodeIds.includes(nodeId)).map(({ node }) => node)
   const newest = nodes.reduce((best, node) => (node.metadata.applied > best.metadata.applied ? node : best))
@@ -275,7 +280,10 @@ function usedNumbers({ metadata }: NodesRun) {
   }
 }
 
-/** I15: the lost nodes may have given out ids and leader epochs that no survivor has heard of. */
+/**
+ * Checks I15: partitions must continue with unused segment ids and leader epochs, although the lost nodes may have
+ * issued some that no survivor knows.
+ */
 function checkNewLife(run: NodesRun, ledger: Ledger, used: ReturnType<typeof usedNumbers>): void {
   for (const { id, name } of run.isBroken ? [] : ledger.books) {
     const before = used.partitions.get(id.topicId)?.[id.index] as Partition
@@ -286,7 +294,10 @@ function checkNewLife(run: NodesRun, ledger: Ledger, used: ReturnType<typeof use
   }
 }
 
-/** As an operator: the plan, then its acceptance; now and then the power fails meanwhile, and then once more. */
+/**
+ * Runs `cluster recover` as an operator would: requests the plan, then accepts it. Sometimes the power fails during the
+ * recovery, which is then repeated if needed.
+ */
 async function recoverCluster(run: NodesRun, survivors: readonly number[], lost: readonly number[]): Promise<void> {
   const { prng } = run
   const nodeId = prng.pick(survivors)
@@ -321,7 +332,7 @@ async function returnInVain(run: NodesRun, nodeId: number): Promise<void> {
   run.machine(nodeId).mayBeRefused = false
 }
 
-/** `tidelog cluster recover --topic` for every topic that needs it. */
+/** Runs `tidelog cluster recover --topic` for every topic that needs it. */
 export async function recoverPartitions(run: NodesRun, survivors: readonly number[]): Promise<void> {
   for (const { name: topic } of run.isBroken ? [] : (run.engines[0] as Engine).topics()) {
     const nodeId = run.prng.pick(survivors)
@@ -338,7 +349,9 @@ export async function recoverPartitions(run: NodesRun, survivors: readonly numbe
   }
 }
 
-/** What `tidelog cluster give-up` does: for sealed segments that are lost although their partition could go on. */
+/**
+ * Does what `tidelog cluster give-up` does: gives up lost sealed segments of partitions that can otherwise continue.
+ */
 export async function giveUpLostSegments(run: NodesRun): Promise<void> {
   await run.pass(1500)
   const engine = run.engines[0]

@@ -1,4 +1,7 @@
-/** Whole nodes with all features together, under what operators do: each action between ordinary faults, and all of them mixed. */
+/**
+ * Scenarios with all features enabled and operator actions: each action alone between ordinary faults, and all actions
+ * mixed.
+ */
 
 import { changeConfigs, throttleCopies } from '../config-changes.ts'
 import { corruptAllReplicas, corruptReplica } from '../corruption.ts'
@@ -9,7 +12,7 @@ import type { NodesRun, NodesScenario } from '../run.ts'
 import { roleScenarios } from './roles.ts'
 
 const together = { hasEverything: true, storeShare: 0.6, fiveShare: 0.3 }
-/** Longer than a run: whatever times out was young. */
+/** A transaction timeout longer than any run, so that every transaction that times out was aborted too early. */
 const patientTransactions = { transactionTimeoutMs: 600_000 }
 
 const mixed: NodesScenario = {
@@ -147,10 +150,10 @@ export const operatorScenarios: readonly NodesScenario[] = [
 
 const replaceOne = (run: NodesRun) => replaceDisks(run, [run.prng.pick(run.nodeIds)])
 
-/** Until there are sealed segments. */
+/** Runs until there are sealed segments. */
 const warmUp = (run: NodesRun) => run.pass(1500 + 1500 * run.prng.float())
 
-/** The action so many times, with faults and some peace before it. */
+/** Performs `action` `times` times. Each is preceded by an optional fault and a pause. */
 async function between(run: NodesRun, times: number, action: () => Promise<void>): Promise<void> {
   await warmUp(run)
   for (let left = times; left > 0 && !run.isBroken; left--) {

@@ -1,4 +1,4 @@
-/** Queues and consumer groups with heartbeats on whole nodes. They run without the main topic's clients. */
+/** Scenarios for queues and KIP-848 consumer groups on whole nodes. They run without the main topic's clients. */
 import type { NodeId } from '../../../base/ids.ts'
 import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
@@ -30,7 +30,7 @@ type Fault = (run: NodesRun, ground: QueueGround) => Promise<void>
 
 interface Story {
   readonly faults: readonly Fault[]
-  /** Comes once, between the other faults. */
+  /** A fault that is injected once, between the others. */
   readonly climax?: Fault
   readonly actions?: readonly Action[]
   readonly plan?: (run: NodesRun) => Partial<QueuePlan>

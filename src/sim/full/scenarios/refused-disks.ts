@@ -1,4 +1,4 @@
-/** Disks that come back with less than they had confirmed, or after another has taken their place; and a disk that hangs. */
+/** Scenarios in which a disk returns with less data than it had confirmed, returns after it was replaced, or hangs. */
 import { loadIdentity, type NodeIdentity, saveIdentity } from '../../../cluster/identity.ts'
 import { rejoin } from '../../../engine/joining/rejoin.ts'
 import { leftOverFolder } from '../../../engine/recovery/take-back.ts'
@@ -81,7 +81,8 @@ const emptyMount: NodesScenario = {
     if (accepted !== 'nothing') await giveUpLostSegments(run)
     await takeDown(run, nodeId)
     await rejoinRefused(run, nodeId, files)
-    // A relaxed replica vouches for nothing after a kill.
+    // After a kill, a replica with `tidelog.flush=relaxed` cannot vouch for its data, so its partition needs a
+    // recovery.
     await recoverPartitions(run, run.nodeIds)
     const isSaved = (name: string) => files.walk(leftOverFolder).some(path => path.includes(`/${name}.`))
     await ledger.check(({ name }) => (accepted === 'everything' && isSaved(name) ? null : 'the old disk has it'))
@@ -119,7 +120,7 @@ async function rollBack(run: NodesRun, nodeId: number): Promise<void> {
   await rejoinRefused(run, nodeId, snapshot)
 }
 
-/** As `--accept-data-loss` does while another node is intact. */
+/** Deletes a node's journal. The node then rejoins as `--accept-data-loss` makes it do while another node is intact. */
 async function loseJournal(run: NodesRun, nodeId: number): Promise<void> {
   if (run.isBroken) return
   run.kill(nodeId)
@@ -132,7 +133,10 @@ async function loseJournal(run: NodesRun, nodeId: number): Promise<void> {
   await startAsNewDisk(run, nodeId)
 }
 
-/** Starts the node on these files, and follows the advice of its refusal. */
+/**
+ * Starts the node on `files`, expects the cluster to refuse it, and runs the `tidelog rejoin` that the refusal
+ * recommends.
+ */
 async function rejoinRefused(run: NodesRun, nodeId: number, files: FileSystem): Promise<void> {
   if (run.isBroken) return
   const machine = run.machine(nodeId)
@@ -151,7 +155,7 @@ async function rejoinRefused(run: NodesRun, nodeId: number, files: FileSystem): 
   await startAsNewDisk(run, nodeId)
 }
 
-/** The first start may be cut off at any step. */
+/** Rejoins the node with a new disk id. Its first start is sometimes killed partway. */
 async function startAsNewDisk(run: NodesRun, nodeId: number): Promise<void> {
   const { prng } = run
   const machine = run.machine(nodeId)
@@ -169,7 +173,7 @@ async function startAsNewDisk(run: NodesRun, nodeId: number): Promise<void> {
   await allServe(run)
 }
 
-/** What `tidelog cluster health` advises for records of which no replica is left. */
+/** Does what `tidelog cluster health` recommends for records that have no replica left. */
 async function acceptLosses(run: NodesRun): Promise<void> {
   await run.pass(2000)
   await recoverPartitions(run, run.nodeIds)

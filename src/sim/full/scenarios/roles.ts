@@ -1,4 +1,7 @@
-/** Brokers apart from storage nodes, with all features. A broker's disk may be wiped at any time. */
+/**
+ * Scenarios with brokers separate from storage nodes, and all features enabled. A broker's disk may be wiped at any
+ * time.
+ */
 import type { Prng } from '../../../base/prng.ts'
 import type { NodeRole } from '../../../cluster/record-tables.ts'
 import { cacheFolder, topicsFolder } from '../../../log/paths.ts'
@@ -10,7 +13,7 @@ import type { NodesRun, NodesScenario } from '../run.ts'
 
 const writableMsMax = 30_000
 
-/** Two brokers among five voters: the metadata quorum outlives the loss of both. */
+/** Draws five voters of which two are brokers, so that the metadata quorum survives the loss of both brokers. */
 export function drawRoles(prng: Prng): readonly NodeRole[] {
   return prng.pick<readonly NodeRole[]>([
     ['broker', 'broker', 'storage', 'storage', 'storage'],
@@ -21,7 +24,10 @@ export function drawRoles(prng: Prng): readonly NodeRole[] {
 
 const brokersOf = (run: NodesRun) => run.nodeIds.filter(nodeId => run.machine(nodeId).role === 'broker')
 
-/** A storage node leads nothing, a broker has no replica in the metadata or on its disk, and no cache copy outlives its process. */
+/**
+ * Checks periodically that a storage node leads no partition, that a broker has no replica in the metadata or on its
+ * disk, and that no cache copy outlives its process.
+ */
 function watchRoles(run: NodesRun): void {
   for (const { nodeId, role, life, files } of run.machines.values()) {
     const chain = life?.engine?.node.chain
@@ -45,7 +51,7 @@ function isOfEarlierProcess(run: NodesRun, nodeId: number, path: string): boolea
   )
 }
 
-/** One of them or all at once, whatever they are doing. */
+/** Wipes one broker or all at once, in the middle of their work. */
 async function wipeBrokers(run: NodesRun): Promise<void> {
   const brokers = brokersOf(run)
   const chosen = run.prng.chance(0.5) ? brokers : [run.prng.pick(brokers)]
@@ -58,7 +64,7 @@ async function wipeBrokers(run: NodesRun): Promise<void> {
   await run.mustTake(writableMsMax)
 }
 
-/** No reader may notice, and the cluster is healthy again in the end. */
+/** Corrupts a broker's cache copies. No reader may notice, and the cluster must become healthy again. */
 async function corruptCache(run: NodesRun): Promise<void> {
   const machine = run.machine(run.prng.pick(brokersOf(run)))
   const { files } = machine
@@ -126,7 +132,8 @@ const operated: NodesScenario = {
   run: async run => {
     await run.pass(2000)
     const replaceOne = () => replaceDisks(run, [run.prng.pick(run.nodeIds)])
-    // With a store that is newer than the backups, the operator would have to accept a loss.
+    // Restores only without an object store. With a store newer than the backups, the operator would have to accept a
+    // loss.
     const restore = run.plan.hasStore ? [] : [restoreFromBackups]
     await run.prng.pick([...restore, corruptReplica, corruptCache, replaceOne, fillDisk])(run)
     await run.pass(1000)

@@ -1,4 +1,7 @@
-/** Stateless nodes lose their disks, under producers, transactions and groups. Nothing that was acknowledged may be lost or doubled. */
+/**
+ * Scenarios in which stateless nodes lose their disks while producers, transactions and consumer groups run. No
+ * acknowledged record may be lost or duplicated.
+ */
 
 import { ropeOf } from '../../../base/rope.ts'
 import { hasObjects } from '../../../cluster/archived-segments.ts'
@@ -18,9 +21,12 @@ import type { NodesRun, NodesScenario } from '../run.ts'
 import { storedTuning } from './diskless.ts'
 import { storeBackup } from './store-backup.ts'
 
-/** From the start of the last empty node to an acknowledgement in every partition. */
+/** Time limit from the start of the last empty node until every partition has acknowledged a write. */
 const writableMs = 15_000
-/** A lost majority is noticed after ten seconds, and a client may wait for a node that is about to close. */
+/**
+ * Time limit for a cluster restart. Detecting a lost majority takes ten seconds, and a client may be waiting on a node
+ * that is about to shut down.
+ */
 const restartedMs = 30_000
 
 const stateless = { isStateless: true, hasTransactions: true, hasGroups: true, isUnhurried: true, tuning: storedTuning }
@@ -151,7 +157,7 @@ const oldClusterWakes: NodesScenario = {
       await run.pass(prng.pick([0, 2000]))
     }
     await mustKeepStore(run, era)
-    // Nor does it take the store while the new cluster restarts.
+    // The old cluster must not take over the store even while the new cluster is down for a restart.
     if (old.machines.some(({ life }) => life?.isServing)) return
     for (const nodeId of run.nodeIds) run.kill(nodeId)
     await mustKeepStore(run, era, 2 * silentMs)
@@ -285,7 +291,10 @@ export const statelessScenarios: readonly NodesScenario[] = [
 
 const eraOf = (run: NodesRun) => Math.max(0, ...run.engines.map(({ identity }) => identity.statelessEra))
 
-/** Every step of a roll, a trim, a takeover and a restart ends with a request to the store. */
+/**
+ * Waits for `count` more object store requests. Every step of a roll, trim, takeover or restart ends with one, so a
+ * fault can follow any step.
+ */
 async function afterRequests(run: NodesRun, count: number): Promise<void> {
   const made = () =>
     ['put', 'get', 'list', 'remove'].reduce((sum, kind) => sum + (run.counts.get(`store: ${kind}`) ?? 0), 0)
@@ -302,7 +311,7 @@ async function wipeAndStart(run: NodesRun, nodeIds: readonly number[]): Promise<
   }
 }
 
-/** All nodes serve, in one era, and three of them vote. */
+/** Waits until all nodes serve in the same era, and at least three of them are voters. */
 async function whenWhole(run: NodesRun): Promise<void> {
   const isWhole = () =>
     run.engines.length === run.nodeIds.length &&
@@ -317,7 +326,7 @@ async function whenWhole(run: NodesRun): Promise<void> {
   }
 }
 
-/** Changes of the metadata that a client was told of. Each must survive. */
+/** Makes metadata changes, and checks that each one that was acknowledged to the client survives. */
 class Changes {
   readonly #run: NodesRun
   readonly #confirmed: string[] = []
@@ -328,7 +337,7 @@ class Changes {
     this.#run = run
   }
 
-  /** Returns at the moment of the response. */
+  /** Makes one change, and returns at the moment of its response. */
   async makeOne(): Promise<void> {
     await this.#run.complete(this.#make(this.#run.prng.pick(this.#run.engines)), startLimitMs)
   }

@@ -1,4 +1,7 @@
-/** The store of a running stateless cluster is copied, and the cluster restarts from the copy. */
+/**
+ * A scenario in which the object store of a running stateless cluster is copied, and the cluster restarts from the
+ * copy.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import type { ObjectEntry } from '../../../io/object-store.ts'
@@ -13,7 +16,10 @@ import { storedTuning } from './diskless.ts'
 const topic = 'relay-race'
 const copyLimitMs = 300_000
 
-/** One client writes to a partition of each node in turn, and waits for each record. A point in time has a beginning of that sequence. */
+/**
+ * One client writes round-robin to one partition on each node, and waits for each acknowledgement. A point-in-time copy
+ * must hold a prefix of that sequence.
+ */
 export const storeBackup: NodesScenario = {
   name: 'stateless-backup',
   title: 'a slow copy of the store of a cluster that writes, trims, merges and deletes is the cluster at one moment',
@@ -49,7 +55,7 @@ export const storeBackup: NodesScenario = {
     isWriting = false
     if (copy === null) return
     for (const nodeId of nodeIds) run.wipe(nodeId)
-    // Requests of the dead nodes end.
+    // Lets the dead nodes' in-flight requests finish.
     await run.pass(2000)
     bucket.objects.clear()
     for (const [key, object] of copy) bucket.objects.set(key, object)

@@ -1,4 +1,7 @@
-/** Nodes whose journals are on volumes: one that all share, or one each. No record may be lost while its volume exists. */
+/**
+ * Scenarios with journals on volumes: one volume shared by all nodes, or one for each. No record may be lost while its
+ * volume exists.
+ */
 import { isSeal } from '../../../objects/keys.ts'
 import type { SimulatedBucket } from '../../fakes/object-store.ts'
 import { SimulatedVolume } from '../../fakes/volume.ts'
@@ -23,7 +26,7 @@ export async function restart(run: NodesRun, nodeId: number, volume: SimulatedVo
   await run.until(() => run.machine(nodeId).life?.isServing === true, startLimitMs)
 }
 
-/** As an operator adds the flag: to one node after the other. */
+/** Adds `--journal-store` to the nodes in a rolling restart, as an operator would. */
 export async function giveVolumes(run: NodesRun, isShared: boolean): Promise<void> {
   const shared = newVolume(run)
   for (const nodeId of run.nodeIds) {
@@ -32,7 +35,10 @@ export async function giveVolumes(run: NodesRun, isShared: boolean): Promise<voi
   }
 }
 
-/** A node whose journal is on its volume, and has had some time there. Null if none comes. */
+/**
+ * Waits for a node whose open journal is on its volume, and lets it write there for a while. Returns null if none
+ * appears.
+ */
 async function writerOnVolume(run: NodesRun) {
   const find = () =>
     [...(run.metadata?.journals.records.values() ?? [])].filter(
@@ -46,7 +52,7 @@ async function writerOnVolume(run: NodesRun) {
   return { nodeId, id, volume: run.machine(nodeId).volume as SimulatedVolume }
 }
 
-/** Some puts of the last moments were not synced, and are gone. */
+/** Cuts a writer's power. Some of its last puts to the volume were not synced, and are lost. */
 async function losePower(run: NodesRun): Promise<void> {
   const writer = await writerOnVolume(run)
   if (writer === null) return
@@ -58,7 +64,10 @@ async function losePower(run: NodesRun): Promise<void> {
   await restart(run, writer.nodeId, writer.volume)
 }
 
-/** It comes back without the flag, or with a folder at which nothing is mounted, or with another volume; later with its own. */
+/**
+ * Restarts a writer without `--journal-store`, with an empty mount point, or with another volume. Later it restarts
+ * with its own volume.
+ */
 async function startWithoutVolume(run: NodesRun): Promise<void> {
   const writer = await writerOnVolume(run)
   if (writer === null) return
@@ -70,7 +79,7 @@ async function startWithoutVolume(run: NodesRun): Promise<void> {
   await restart(run, writer.nodeId, writer.volume)
 }
 
-/** The volume is attached to another node, which has left its own with a graceful stop. */
+/** Kills a writer, and swaps its volume with that of another node. */
 async function reattach(run: NodesRun): Promise<void> {
   const writer = await writerOnVolume(run)
   if (writer === null) return
@@ -81,7 +90,10 @@ async function reattach(run: NodesRun): Promise<void> {
   await restart(run, writer.nodeId, volume)
 }
 
-/** Clients reach the writer all the time, and the other nodes do not. Its puts hang, and it wakes up during or after the takeover. */
+/**
+ * Partitions a writer from the other nodes, while clients can still reach it. Its puts hang, and it resumes during or
+ * after the takeover.
+ */
 async function freeze(run: NodesRun): Promise<void> {
   const { prng } = run
   const writer = await writerOnVolume(run)
@@ -101,7 +113,10 @@ async function freeze(run: NodesRun): Promise<void> {
   run.heal()
 }
 
-/** Some puts or all of them fail. The journal moves to the object store, and the node may die at any step of that. */
+/**
+ * Makes some or all puts to a volume fail. The journal then moves to the object store, and the node may die at any step
+ * of the move.
+ */
 async function failVolume(run: NodesRun): Promise<void> {
   const { prng } = run
   const writer = await writerOnVolume(run)
@@ -117,7 +132,7 @@ async function failVolume(run: NodesRun): Promise<void> {
   await restart(run, nodeId, volume)
 }
 
-/** After a graceful stop nothing needs the volume. */
+/** Stops a writer gracefully and replaces its volume. After a graceful shutdown, the old volume must not be needed. */
 async function stopAndReplaceVolume(run: NodesRun): Promise<void> {
   await run.mustTake(takeoverLimitMs)
   const writer = await writerOnVolume(run)
@@ -129,7 +144,7 @@ async function stopAndReplaceVolume(run: NodesRun): Promise<void> {
   await restart(run, writer.nodeId, newVolume(run))
 }
 
-/** The metadata log may lag behind, also behind a move of a journal. */
+/** Wipes all disks. The metadata log in the store may be lagging, and may not even have a journal's latest move. */
 async function loseAllDisks(run: NodesRun): Promise<void> {
   const { prng } = run
   const bucket = run.bucket as SimulatedBucket
@@ -148,7 +163,7 @@ async function loseAllDisks(run: NodesRun): Promise<void> {
 
 function troubles(faults: readonly ((run: NodesRun) => Promise<void>)[], countMax: number): NodesScenario['run'] {
   return async run => {
-    // The creation of the topics is confirmed before their node stops.
+    // Lets the creation of the topics be confirmed before the node that handles it stops.
     await run.pass(1000)
     await giveVolumes(run, run.prng.chance(0.5))
     for (let count = run.prng.between(2, countMax); count > 0 && !run.isBroken; count--) {

@@ -1,4 +1,7 @@
-/** Diskless topics in three zones. All clients have a zone: those of the other features by their listener. */
+/**
+ * Scenarios with diskless topics in three zones. Every client has a zone; the clients of other features take it from
+ * their listener.
+ */
 import type { NodeId } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
 import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
@@ -10,7 +13,7 @@ import { storedTuning } from './diskless.ts'
 
 const finishLimitMs = 40_000
 
-/** Objects are so small that the batches of a short run go both ways. */
+/** Lowers `relayObjectBytesMin`, so that even a short run relays batches both directly and through the object store. */
 function zoneTuning(prng: Prng) {
   const tuning = storedTuning(prng)
   return { ...tuning, archive: { ...(tuning.archive as ArchiveSettings), relayObjectBytesMin: prng.pick([400, 2000]) } }
@@ -25,7 +28,10 @@ const lightLoad: Load = {
   rackZone: 'c',
 }
 
-/** A batch that a leader has stamped must still be taken by the next one. */
+/**
+ * A topic with LogAppendTime and rotating writers. A batch that one leader has timestamped must still be accepted by
+ * the next.
+ */
 export const rotatingTopic = 'rotating'
 const topicConfigs: Readonly<Record<string, Record<string, string>>> = {
   [disklessTopic]: { 'tidelog.flush': 'store', 'tidelog.segment.writer': 'sticky' },
@@ -67,7 +73,7 @@ async function moveWriter(run: NodesRun): Promise<void> {
   await run.pass(500)
 }
 
-/** The sender dies between the put and its delivery, or just afterwards. */
+/** Kills a relaying node between the put of a relay object and its delivery, or just afterwards. */
 async function killRelay(run: NodesRun): Promise<void> {
   const bucket = run.bucket as SimulatedBucket
   let sender = 0
@@ -94,7 +100,7 @@ async function loseZone(run: NodesRun): Promise<void> {
   for (const nodeId of nodeIds) run.start(nodeId)
 }
 
-/** Too short for anybody to count as down: only what is on its way is lost. */
+/** Breaks connections too briefly for any node to count as down. Only the messages in flight are lost. */
 export async function breakConnection(run: NodesRun): Promise<void> {
   for (let left = 5; left > 0; left--) {
     const [one = 1, other = 2] = run.shuffledNodeIds()

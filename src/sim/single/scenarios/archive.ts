@@ -30,12 +30,13 @@ export const archive: Scenario = {
   },
 }
 
-/** Everything is read once while each first answer about an object is damaged: nobody may notice. */
+/** Reads everything while the store corrupts the first response for each object. No client may notice. */
 async function readWhileItRots(simulation: Simulation): Promise<void> {
   const { world } = simulation
   if (world.process === null) await simulation.startForSure()
   simulation.workload.setDoors(true)
-  // What is due leaves the disk. The next process has nothing in its caches, and clients wait outside until all is read.
+  // Lets local retention delete what is due, and restarts the node to empty its caches. Clients stay paused until
+  // everything is read.
   await world.run(500)
   await simulation.stop()
   await simulation.startForSure()
@@ -45,7 +46,10 @@ async function readWhileItRots(simulation: Simulation): Promise<void> {
   simulation.heal()
 }
 
-/** One object is missing: what it had cannot be read, and reads say so; everything else can. When it is back, all is as before. */
+/**
+ * Removes one object. Reads of its records must report an error, and all other reads must succeed. Once the object is
+ * back, everything must be readable again.
+ */
 async function readWithoutAnObject(simulation: Simulation, oracle: ArchiveOracle): Promise<void> {
   const { world, workload, prng } = simulation
   const { bucket } = world
@@ -58,7 +62,8 @@ async function readWithoutAnObject(simulation: Simulation, oracle: ArchiveOracle
   world.count('missing objects')
   await simulation.stop()
   bucket.lose(key)
-  // Three looks in one wait of a fetch tell a missing object from a slow store.
+  // Makes the store fast, because the node needs three attempts within one fetch wait to tell a missing object from a
+  // slow store.
   const { latencyMs } = bucket
   bucket.latencyMs = [0.1, 0.5]
   world.record({ type: 'missing', partition, records })
@@ -72,12 +77,15 @@ async function readWithoutAnObject(simulation: Simulation, oracle: ArchiveOracle
   await simulation.verify()
 }
 
-/** All is well, and so nothing stays that nobody needs. Puts may come late, and the sweep counts for a round before it deletes. */
+/**
+ * Checks that no unneeded object stays in the store once the faults have ended. This takes long: puts may arrive late,
+ * and the sweep only counts for one round before it deletes.
+ */
 async function cleanUp(simulation: Simulation, oracle: ArchiveOracle): Promise<void> {
   const { world } = simulation
   if (world.process === null) await simulation.startForSure()
   await simulation.rest()
-  // Nothing is of a later time than the store's, to which it came by a jump.
+  // Sets the store's clock ahead, so that no object is dated in its future after the clock's earlier jumps.
   if (world.bucket !== null) world.bucket.clockAheadMs = 3_600_000
   for (let lookedMs = 0; lookedMs < cleanMsMax && oracle.excess() !== null; lookedMs += 1000) await world.run(1000)
   const excess = oracle.excess()
@@ -87,7 +95,7 @@ async function cleanUp(simulation: Simulation, oracle: ArchiveOracle): Promise<v
 
 const cleanMsMax = 600_000
 
-/** Sizes and topics as drawn for any run, with old records in the store. */
+/** Draws sizes and topics as for any run, and enables tiered storage. */
 export function withStore(prng: Prng): Overrides {
   const tuning = { ...drawTuning(prng.fork()), archive: drawArchive(prng) }
   const profile = drawProfile(prng.fork(), tuning)
@@ -122,10 +130,12 @@ function tiered(prng: Prng, plan: TopicPlan): TopicPlan {
   return { ...plan, configs }
 }
 
-/** For a node that has to leave the store alone: through a start and some of its work nothing is put there, or removed. */
+/**
+ * Starts the node and runs it for a while. Returns whether it left the object store untouched, with no put or delete.
+ */
 export async function startWithoutWrites(simulation: Simulation): Promise<boolean> {
   const { world, workload, prng } = simulation
-  // What the last process asked for arrives.
+  // Lets the previous process's in-flight requests reach the store.
   await world.run(arrivedMs)
   const writes = () => (world.counts.get('store: put') ?? 0) + (world.counts.get('store: remove') ?? 0)
   const before = writes()
@@ -138,7 +148,10 @@ export async function startWithoutWrites(simulation: Simulation): Promise<boolea
 
 const arrivedMs = 1000
 
-/** The store is away before the node starts, and comes back while it does, or soon after. */
+/**
+ * In half of the cases, makes the store unavailable before the node starts. The store returns during the start or soon
+ * after.
+ */
 function leaveStoreAway(simulation: Simulation): void {
   const { world, prng } = simulation
   const { bucket } = world
@@ -152,7 +165,7 @@ function leaveStoreAway(simulation: Simulation): void {
 
 const pickTrouble = (prng: Prng) => prng.pick(['STORE_BUSY', 'STORE_DENIED', 'STORE_UNFIT', 'silent'] as const)
 
-/** One trouble at a time, so that each gets somewhere. */
+/** Draws the store's faults, usually one kind at a time, so that the run makes progress under each. */
 export function anyStoreWeather(simulation: Simulation): void {
   const { world, prng } = simulation
   const { bucket } = world

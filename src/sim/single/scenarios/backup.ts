@@ -12,7 +12,8 @@ export const backup: Scenario = {
     'Backups of a busy node: each is what a power loss at one moment would have left, whatever happened while it was copied.',
   overrides: prng => ({
     profile: { sendsMax: prng.pick([100, 400]) },
-    // What changes behind the moment must not be known to clients who look at the backup.
+    // No topic config changes and no replaced group topic: clients that check the backup must not know of changes made
+    // after it.
     crowd: {
       admin: { trims: prng.chance(0.7), deletesTopics: prng.chance(0.4), changesTopics: false, clockJumpsMs: 0 },
       groups: { ...drawGroups(prng), replacesTopic: false },
@@ -36,7 +37,7 @@ export const backup: Scenario = {
     await simulation.rest()
     await simulation.verify()
     world.kill()
-    // Whoever still looks at what it has read.
+    // Lets readers finish with the data that they still hold.
     await world.run(1000)
     putBack(simulation, taken)
     await simulation.startForSure()
@@ -49,7 +50,7 @@ export const backup: Scenario = {
   },
 }
 
-/** What the world knew at the moment of the backup, and the files. */
+/** A backup's files, with the history length and the partitions at the moment of the backup. */
 interface Taken {
   readonly happened: number
   readonly partitions: readonly Partition[]
@@ -61,7 +62,7 @@ async function takeBackup(simulation: Simulation): Promise<Taken | null> {
   const { process } = world
   if (process === null) return null
   let known: Pick<Taken, 'happened' | 'partitions'> | null = null
-  // The folder is read from the very turn on that is the moment.
+  // The backup lists the data directory in the same event loop iteration that defines its moment.
   const onMoment: FaultSource = ({ kind, path }) => {
     if (kind === 'list' && path === '.')
       known ??= { happened: world.history.length, partitions: [...workload.partitions] }
@@ -85,7 +86,7 @@ async function takeBackup(simulation: Simulation): Promise<Taken | null> {
   return { ...(known as Pick<Taken, 'happened' | 'partitions'>), files }
 }
 
-/** In any order, with pauses, while the node goes on. */
+/** Copies the backup's files in random order, with pauses, while the node keeps running. */
 async function copyAll({ world, prng }: Simulation, process: Process, moment: Moment) {
   const files = new Map<string, Buffer>()
   const left = moment.files.map((known, file) => ({ known, file, position: 0, chunks: [] as Buffer[] }))
@@ -119,7 +120,7 @@ export function padded({ end, bytes }: BackupFile, content: Buffer): Buffer {
     : Buffer.concat([content, Buffer.alloc(bytes - content.length)])
 }
 
-/** The machine has the backup on its disk, and nobody remembers what came after it. */
+/** Puts the backup on a new disk, and rewinds the history to the moment of the backup. */
 function putBack({ world, workload }: Simulation, { happened, partitions, files }: Taken): void {
   for (const { kind, text } of check(world.history)) world.broken(kind, text)
   const broken = world.history.splice(happened).filter(({ type }) => type === 'broken')

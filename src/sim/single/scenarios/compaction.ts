@@ -132,7 +132,7 @@ async function makeTopic({ world, prng }: Simulation, plan: CompactionPlan): Pro
   if (answer.kind !== 'answered' || answer.value.error !== 'NONE') world.broken('refused topic', JSON.stringify(answer))
 }
 
-/** Nothing is left that the chain does not name, but for what is just being made or removed. */
+/** Checks that no file remains that the chain does not name, except files that are just being created or deleted. */
 async function checkFiles({ world }: Simulation): Promise<void> {
   const before = new Set(unnamedFiles(world))
   await world.run(1000)

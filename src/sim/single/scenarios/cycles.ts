@@ -1,4 +1,7 @@
-/** What most stories share: clients at work, a process that ends again and again, and something else that goes wrong. */
+/**
+ * The common frame of most scenarios: clients run while the process is repeatedly stopped or crashed, with additional
+ * faults in each cycle.
+ */
 import type { Prng } from '../../../base/prng.ts'
 import type { Fault, OperationKind } from '../../fakes/disk.ts'
 import type { Simulation } from '../simulation.ts'
@@ -8,15 +11,15 @@ export type End = 'close' | 'kill' | 'power'
 
 export interface Story {
   readonly cycles: number
-  /** Each cycle ends in one of these; repeat one to make it likelier. */
+  /** Each cycle ends in one of these ways. Repeat an entry to make it more likely. */
   readonly ends: readonly End[]
-  /** What else goes on in a cycle. */
+  /** Starts the additional faults of a cycle. */
   readonly weather?: (simulation: Simulation) => void
-  /** The machine may lose power between two processes. */
+  /** The probability that the machine loses power while no process runs. */
   readonly powerWhileDown?: number
-  /** What happens to the disk between two processes. */
+  /** Injects faults while no process runs. */
   readonly whileDown?: (simulation: Simulation) => void
-  /** After the cycles, when all is well again. */
+  /** Runs after the cycles, when all faults have ended. */
   readonly beforeEnd?: (simulation: Simulation) => Promise<void>
 }
 
@@ -44,7 +47,7 @@ export async function tell(simulation: Simulation, story: Story): Promise<void> 
   await simulation.finish()
 }
 
-/** Time passes, and the process ends as told, or earlier. */
+/** Runs for a random time and then ends the process as `end` says, unless it has already ended. */
 async function oneCycle(simulation: Simulation, end: End): Promise<void> {
   const { world, prng } = simulation
   const { process } = world
@@ -61,12 +64,12 @@ function finishOff({ world }: Simulation, end: 'kill' | 'power'): void {
   else world.losePower()
 }
 
-/** Ends whatever process runs in a while, be it only starting. */
+/** Ends whichever process is running at a random moment within `withinMs`, even if it is still starting. */
 export function endLater(simulation: Simulation, end: 'kill' | 'power', withinMs: number): void {
   simulation.later(withinMs * simulation.prng.float(), () => finishOff(simulation, end))
 }
 
-/** Ends the process while its so-many-th operation from now is under way. */
+/** Ends the process while its n-th disk operation from now is in flight, where n is `operations`. */
 function endAtOperation(simulation: Simulation, end: 'kill' | 'power', operations: number): void {
   const { world, prng } = simulation
   const delayMs = 0.3 * prng.float()
@@ -79,13 +82,13 @@ function endAtOperation(simulation: Simulation, end: 'kill' | 'power', operation
   world.faults.push(source)
 }
 
-/** Operations of these kinds fail now and then. */
+/** Makes operations of these kinds fail with the given probability. */
 export function failing(prng: Prng, kinds: readonly OperationKind[], fault: Fault, probability: number): FaultSource {
   const chance = prng.fork()
   return operation => (kinds.includes(operation.kind) && chance.chance(probability) ? fault : null)
 }
 
-/** Exactly one operation of these kinds fails, the so-many-th from now. */
+/** Makes exactly one operation of these kinds fail: the n-th from now, where n is `operations`. */
 export function failingOnce(kinds: readonly OperationKind[], fault: Fault, operations: number): FaultSource {
   let left = operations
   return operation => {

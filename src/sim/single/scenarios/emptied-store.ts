@@ -7,7 +7,7 @@ import { startWithoutWrites, withStore } from './archive.ts'
 export const emptiedStore: Scenario = {
   name: 'emptied-store',
   title: 'The bucket is emptied, is another one, or lets objects expire: what only the disk has then stays there.',
-  // Who reads meanwhile is told of lost records, and rightly so.
+  // No readers, because they would correctly get errors for the lost records.
   overrides: prng => ({ ...withStore(prng), crowd: { groups: null, admin: null, tailReaders: 0, catchUpReaders: 0 } }),
   run: async simulation => {
     const { world, workload, prng } = simulation
@@ -31,24 +31,27 @@ export const emptiedStore: Scenario = {
   },
 }
 
-/** All that waited has left the disk: look-ups by time are told to come again while segments go by the dozen. */
+/**
+ * Time for local retention to delete its backlog. Timestamp lookups get retriable errors while many segments are being
+ * deleted.
+ */
 const caughtUpMs = 3000
-/** A release that was decided just before is through. */
+/** Time for a deletion of local replicas that was just decided to complete. */
 const decidedMs = 100
-/** A node that runs has made a copy of its metadata, and so looked into the store. */
+/** Time for a running node to upload a metadata snapshot, which makes it check the store. */
 const noticedMs = 1000
 
 async function goOnWithout(simulation: Simulation, bucket: SimulatedBucket, oracle: ArchiveOracle): Promise<void> {
   const { world, prng } = simulation
   const gone = () => oracle.objects().filter(({ key }) => bucket.lost.has(key))
-  // The oracle learns the cluster's name from the store.
+  // The oracle learns the cluster id from the store.
   oracle.newestCopy()
   const isRunning = prng.chance(0.5)
   if (!isRunning) {
     await simulation.stop()
     await world.run(decidedMs)
   }
-  // A rule by age leaves the copies of the metadata, which are young.
+  // A lifecycle rule that expires objects by age spares the metadata snapshots, which are recent.
   const isExpiry = prng.chance(0.4)
   for (const key of [...bucket.objects.keys()]) if (!isExpiry || parsePartitionKey(key) !== null) bucket.lose(key)
   world.count(
@@ -59,7 +62,7 @@ async function goOnWithout(simulation: Simulation, bucket: SimulatedBucket, orac
   else isLeftAlone = await startWithoutWrites(simulation)
   const onDisk = new Set(gone().flatMap(({ key, isOnDisk }) => (isOnDisk ? [key] : [])))
   world.count('objects that only the disk has', onDisk.size)
-  // Somebody who sees that something is wrong starts it again.
+  // Restarts the node, as an operator would who notices that something is wrong.
   for (let starts = prng.between(1, 3); starts > 0; starts--) {
     await simulation.probe()
     await world.run(noticedMs)
@@ -68,7 +71,7 @@ async function goOnWithout(simulation: Simulation, bucket: SimulatedBucket, orac
     const dropped = gone().find(({ key, isOnDisk }) => !isOnDisk && onDisk.has(key))
     if (dropped !== undefined) world.broken('last copy', `the disk has given up the records of ${dropped.key}`)
   }
-  // One that names nothing there any more may begin anew.
+  // A node whose metadata no longer names any lost object may start writing to the store again.
   if (!isExpiry && !isLeftAlone && gone().length > 0)
     world.broken('foreign store', 'the node writes to a store that is not its own')
 }

@@ -8,11 +8,11 @@ import type { Scenario, Simulation } from '../simulation.ts'
 import type { Partition } from '../workload.ts'
 import { anyStoreWeather, withStore } from './archive.ts'
 
-/** What a partition had when somebody read it. */
+/** The contents of a partition at the time of one read. */
 interface Contents {
   readonly partition: Partition
   readonly batches: readonly StoredBatch[]
-  /** Retention has taken what lies below. */
+  /** Retention has deleted the records below this offset. */
   readonly logStart: number
 }
 
@@ -23,7 +23,7 @@ export const lostDisk: Scenario = {
   run: simulation => loseDisks(simulation, null),
 }
 
-/** `meanwhile`: begun with each restore; what it gives back is called when the node runs again. */
+/** `meanwhile` is called when each restore begins. The function that it returns is called once the node runs again. */
 export async function loseDisks(simulation: Simulation, meanwhile: (() => () => Promise<void>) | null): Promise<void> {
   const { world, workload, prng } = simulation
   world.useStore()
@@ -36,7 +36,8 @@ export async function loseDisks(simulation: Simulation, meanwhile: (() => () => 
   await world.run(prng.between(100, 3000))
   simulation.heal()
   await simulation.rest()
-  // From here on what is there counts, not what was acknowledged.
+  // Turns off the history checks. From here on, restores are compared with the log's contents, not with what was
+  // acknowledged.
   for (const { key } of workload.partitions) world.record({ type: 'deleting', partition: key })
   const lives: Contents[][] = []
   for (let losses = prng.between(1, 4); losses > 0; losses--) await loseDisk(simulation, oracle, lives, meanwhile)
@@ -44,7 +45,7 @@ export async function loseDisks(simulation: Simulation, meanwhile: (() => () => 
   await simulation.stop()
 }
 
-/** `lives`: what was there before each loss so far. */
+/** Loses the disk once and checks the restore. `lives` holds the contents before each earlier loss. */
 async function loseDisk(
   simulation: Simulation,
   oracle: ArchiveOracle,
@@ -64,12 +65,12 @@ async function loseDisk(
   const metadata = process.node.metadata()
   const ends = archivedEnds(metadata)
   const starts = logStarts(workload, process)
-  // Topics that were made after the newest copy of the metadata are lost with the disk.
+  // Topics created after the newest metadata snapshot are lost with the disk.
   const copy = oracle.newestCopy()
   const copied = new Set((copy?.allPartitions() ?? []).map(({ topicId }) => topicId))
   const copiedEnds = copy === null ? new Map<string, number>() : archivedEnds(copy)
-  // Where the last life left no copy of its metadata, the next one begins with an earlier one's. So uploads are taken in that came too late for
-  // the last.
+  // If the last cluster generation uploaded no metadata snapshot, the restore starts from an earlier generation's. It
+  // may then find uploads that came too late for the last restore.
   const earlier = copy !== null && copy.era < metadata.era ? lives.flat() : []
   lives.push(before)
   world.kill()
@@ -79,7 +80,7 @@ async function loseDisk(
   simulation.heal()
   if (world.bucket !== null && prng.chance(0.5))
     world.bucket.weather = { ...fairWeather, busy: 0.1, answerLost: 0.02, late: 0.02 }
-  // A restore may be cut off, too.
+  // Sometimes kills the restore itself.
   const cutOff = world.scheduler.after(prng.between(1, prng.pick([100, 1000])), () => {
     if (world.process === null) world.kill()
   })
@@ -96,7 +97,8 @@ async function loseDisk(
   for (const { partition, batches } of before) {
     const wanted = ends.get(partition.key) ?? 0
     const start = starts.get(partition.key) ?? 0
-    // Retention took what the store had not, and the copy does not know: what the store has behind that hangs in the air.
+    // Skips the partition if retention deleted records that the snapshot does not show as uploaded. Later uploads are
+    // then separated from it by a gap.
     if ((copiedEnds.get(partition.key) ?? 0) < start) continue
     const kept = batches.filter(batch => batch.base >= start)
     const found = after.find(one => one.partition === partition)
@@ -108,19 +110,24 @@ async function loseDisk(
 
 interface Compared {
   readonly before: readonly StoredBatch[]
-  /** What earlier lives had, if the store may have more of it by now than the last one found. */
+  /**
+   * The contents in earlier cluster generations, if the store may now hold more of them than the last restore found.
+   */
   readonly earlier: readonly Contents[]
   readonly after: Contents
   readonly archivedEnd: number
 }
 
-/** A7: below the archived end everything is there, once, at its offset; nothing is there that this partition never had there. */
+/**
+ * A7: every batch below the uploaded end is restored, once and at its offset. No restored batch differs from what the
+ * partition once had at that offset.
+ */
 function compare({ world }: Simulation, { before, earlier, after, archivedEnd }: Compared): void {
   const { key } = after.partition
   world.count('restored partitions')
   world.count('restored batches', after.batches.length)
   const had = new Map(before.map(batch => [batch.base, batch]))
-  // A copy of the metadata may be older than what retention has taken since.
+  // The metadata snapshot may predate the latest retention, so batches below this offset may reappear.
   const first = before[0]?.base ?? Number.POSITIVE_INFINITY
   for (const batch of after.batches) {
     if (batch.base < first || had.get(batch.base)?.fingerprint === batch.fingerprint) continue
@@ -134,7 +141,7 @@ function compare({ world }: Simulation, { before, earlier, after, archivedEnd }:
     world.broken('not restored', `${key} lacks ${lost.base}, though the store had all up to ${archivedEnd}`)
 }
 
-/** Retention may have passed it before somebody read. */
+/** Whether these contents had the batch, or retention may have deleted it before they were read. */
 function hadOrPassed({ batches, logStart }: Contents, { base, fingerprint }: StoredBatch): boolean {
   return base < logStart || batches.some(batch => batch.base === base && batch.fingerprint === fingerprint)
 }
@@ -160,7 +167,7 @@ async function contents({ world, workload }: Simulation): Promise<Contents[]> {
       if (typeof some === 'string' || read.error === 'CORRUPT_MESSAGE') break
       if (some.length === 0) await world.sleep(50)
       batches.push(...some)
-      // Retention goes on meanwhile.
+      // Retention may advance the log start offset during the read.
       at = Math.max(some.at(-1)?.end ?? at, store.logStartOffset)
     }
     found.push({ partition, batches, logStart: store.logStartOffset })
@@ -168,13 +175,16 @@ async function contents({ world, workload }: Simulation): Promise<Contents[]> {
   return found
 }
 
-/** The end of what a restore did not find, while there was more behind it; null where it said no such thing. */
+/**
+ * If the restore recorded a hole at `at` (missing records with later ones present), returns the hole's end. Otherwise
+ * returns null.
+ */
 function toldHole(metadata: Metadata, { topicId, index }: Contents['partition'], at: number): number | null {
   const ranges = metadata.partition({ topicId, index })?.chain.flatMap(({ archive }) => archive) ?? []
   return ranges.find(({ base, end, length }) => length === 0 && base <= at && at < end)?.end ?? null
 }
 
-/** Up to where the store has each partition without a gap. */
+/** For each partition, the offset up to which it is uploaded without a gap. */
 function archivedEnds(metadata: Metadata): Map<string, number> {
   return new Map(
     metadata.allPartitions().map(id => {

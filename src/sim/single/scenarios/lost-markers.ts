@@ -28,7 +28,7 @@ export const lostMarkers: Scenario = {
     workload.setDoors(true)
     await simulation.populate()
     await world.run(prng.between(100, 3000))
-    // In some runs everything has ended; in the others producers die with the disk.
+    // In some runs all transactions have ended. In the others, producers die together with the disk.
     const isAtRest = prng.chance(0.7)
     if (isAtRest) {
       await simulation.rest()
@@ -36,12 +36,12 @@ export const lostMarkers: Scenario = {
     }
     const areKnown = isAtRest && prng.chance(0.7) && (await isStored(simulation))
     await world.run(prng.pick([0, 10, 100]))
-    // Clients wait outside for ever: what they were told before is not true any more.
+    // Pauses the clients for good, because their earlier responses no longer hold.
     workload.setDoors(false)
     world.kill()
     world.replaceDisk()
     workload.partitions.splice(0)
-    // Coordinators say what is missing in their logs.
+    // Expects reports of damage, because the coordinators report what is missing from their logs.
     world.damaged = true
     if (world.bucket !== null) world.bucket.weather = { ...fairWeather, busy: 0.05, late: 0.05 }
     await simulation.startForSure()
@@ -54,7 +54,10 @@ export const lostMarkers: Scenario = {
   },
 }
 
-/** Waits until the store has all that coordinators have written. False: it did not come to that. */
+/**
+ * Waits until the object store has everything that the transaction coordinators have written. Returns false if that
+ * does not happen.
+ */
 async function isStored(simulation: Simulation): Promise<boolean> {
   const storage = simulation.world.process?.node.storage
   const topic = storage?.topicByName(transactionTopicName)

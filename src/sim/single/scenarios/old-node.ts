@@ -7,7 +7,7 @@ import { restoreElsewhere } from './two-restores.ts'
 export const oldNode: Scenario = {
   name: 'old-node',
   title: 'A node lives on, and is started again, while others restore its cluster: it deletes nothing that they need.',
-  // The log of groups is cut only when the store has what replaces it.
+  // No groups: the offsets log is trimmed only once the store has its rewrite, and the old node must stop uploading.
   overrides: prng => ({ ...withStore(prng), crowd: { groups: null } }),
   run: async simulation => {
     const { world, workload, prng } = simulation
@@ -28,7 +28,8 @@ export const oldNode: Scenario = {
     world.count('restores beside a node that lives', heirs.length)
     oracle.heir = heirs.toSorted((a, b) => a.era - b.era).at(-1) ?? null
     simulation.heal()
-    // Who gave up has left a claim, too; who was shown an old list found no cluster, and has not.
+    // A restore that gave up has also left a claim in the store. One that got a stale list found no cluster, and left
+    // none.
     const isClaimed = [...bucket.objects.keys()].some(key => parseMetadataKey(key)?.kind === 'claim')
     for (let starts = prng.between(1, 3); starts > 0; starts--) {
       await world.run(prng.between(0, 3000))

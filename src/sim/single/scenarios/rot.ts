@@ -1,4 +1,4 @@
-/** Damage: what storage does to bytes behind everybody's back, and people to files. */
+/** A scenario with silent corruption: storage flips bits, and people truncate or delete files. */
 import type { Prng } from '../../../base/prng.ts'
 import type { FileNode } from '../../fakes/file-system.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
@@ -22,14 +22,14 @@ function damageSome(simulation: Simulation): void {
   const { world, prng } = simulation
   const folder = prng.chance(0.2) ? 'journal' : 'topics'
   const paths = world.files.walk(folder).filter(path => world.files.file(path).size > 0)
-  // Nothing tells that a newest journal file was there once: only cut ones are noticed.
+  // Journal files are only truncated, because nothing would reveal that the newest one had been deleted.
   const canVanish = folder !== 'journal'
   if (prng.chance(0.7)) flipSome(simulation, 'journal')
   else if (prng.chance(0.2)) flipSome(simulation, '')
   else if (paths.length > 0) world.loseFile(prng.pick(paths), canVanish && prng.chance(0.5) ? null : prng.float())
 }
 
-/** Flips bits of one byte, or two, below a folder. */
+/** Flips one bit in each of up to two random bytes, in the files below `folder`. */
 function flipSome({ world, prng }: Simulation, folder: string): void {
   for (let left = prng.between(0, 3); left > 0; left--) {
     const paths = world.files.walk(folder).filter(path => world.files.file(path).size > 0)
@@ -41,8 +41,8 @@ function flipSome({ world, prng }: Simulation, folder: string): void {
 }
 
 /**
- * A byte that was synced and followed by other synced writes. Rot in the newest group of a journal cannot be told from a
- * torn tail; that is outside of what is promised.
+ * Picks a byte that was synced and followed by other synced writes. Corruption in a journal's newest group cannot be
+ * distinguished from a torn tail, so it is outside the guarantees.
  */
 function pickPosition(prng: Prng, file: FileNode): number | null {
   const spans = file.synced.slice(0, -2).filter(span => span.from < Math.min(span.to, file.size))

@@ -1,18 +1,18 @@
 /**
- * One small run, again and again, with one thing going wrong at another operation each time: at every call that the node
- * makes of its disk the process dies, the machine goes off, or the call fails.
+ * Repeats one small run with a single fault at a different disk operation each time. At each of the node's disk calls,
+ * the process is killed, the power fails, or the call returns an error.
  */
 import type { Scenario, Simulation } from '../simulation.ts'
 
 export const sweepFaults = ['kill', 'power', 'EIO', 'ENOSPC'] as const
 export type SweepFault = (typeof sweepFaults)[number]
 
-/** The seed of every sweep: the run is the same up to the fault. */
+/** The seed of every sweep, so that all runs are identical up to the fault. */
 export const sweepSeed = 11
 
 const lengthMs = 250
 
-/** `at` counts the disk's operations from 1; 0 for a run in which nothing goes wrong. */
+/** `at` is the number of the disk operation that gets the fault, counted from 1. With 0, the run has no fault. */
 export function sweepScenario(fault: SweepFault, at: number): Scenario {
   return {
     name: `sweep:${fault}:${at}`,

@@ -17,7 +17,10 @@ export const twoRestores: Scenario = {
   run: simulation => loseDisks(simulation, () => beginRival(simulation)),
 }
 
-/** Restores the same cluster onto a disk of its own; the check comes when both have ended. */
+/**
+ * Starts a second restore of the same cluster onto another disk. Returns the check to run when both restores have
+ * ended.
+ */
 function beginRival(simulation: Simulation): () => Promise<void> {
   const { world } = simulation
   const restoring = restoreElsewhere(simulation)
@@ -32,7 +35,10 @@ function beginRival(simulation: Simulation): () => Promise<void> {
   }
 }
 
-/** In a moment, onto a disk that no process of the world runs on: the metadata that come of it, or null where it gives up. */
+/**
+ * After a short delay, restores the cluster onto a disk that no simulated process uses. Resolves to the restored
+ * metadata, or to null if the restore gives up.
+ */
 export function restoreElsewhere({ world, prng }: Simulation): Promise<Metadata | null> {
   const disk = new MemoryDisk()
   const clock = world.scheduler.clock(() => true)
@@ -58,7 +64,7 @@ async function metadataOn(disk: MemoryDisk): Promise<Metadata | null> {
   return identity === null || file === null ? null : decodeMetadata(fromFile(file).state)
 }
 
-/** Whoever has the lower era finds out at its next look that it must not touch the store. */
+/** Checks that the node with the lower era would find, at its next check, that it must not touch the store. */
 function judgeOlder({ world }: Simulation, era: number): void {
   const keys = [...(world.bucket?.objects.keys() ?? [])].filter(key => key.includes('/m/')).sort()
   const found = foundIn(keys.map(key => ({ key, size: 0 })))

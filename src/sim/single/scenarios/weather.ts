@@ -1,10 +1,10 @@
-/** Things that go wrong while a process runs. Each sets something in motion and returns. */
+/** Faults that occur while a process runs. Each function schedules its fault and returns immediately. */
 import type { Simulation } from '../simulation.ts'
 import { failing, failingOnce } from './cycles.ts'
 
 const syncs = ['sync', 'writeSynced'] as const
 
-/** The disk fills up after a while; room comes back later, and then writing must go on by itself. */
+/** Fills the disk after a while and frees space later. Writing must then resume without intervention. */
 export function fillDisk(simulation: Simulation): void {
   const { world, prng } = simulation
   simulation.later(prng.between(0, 200), () => {
@@ -17,7 +17,7 @@ export function fillDisk(simulation: Simulation): void {
   })
 }
 
-/** The disk is full before the node starts, and has room again while it runs, or only later. */
+/** Fills the disk before the node starts. Space is freed during the start or later. */
 export function startFull(simulation: Simulation): void {
   const { world, prng } = simulation
   world.count('starts on a full disk')
@@ -29,8 +29,8 @@ export function startFull(simulation: Simulation): void {
 }
 
 /**
- * A file system that copies on write and is full, or a quota that is used up there: nothing is overwritten either, and often only the
- * sync says so. After a while there is room.
+ * Simulates a copy-on-write file system that is full or over its quota: even overwrites fail, and often only the sync
+ * reports it. Space is freed after a while.
  */
 export function refuseSyncs(simulation: Simulation): void {
   const { world, prng } = simulation
@@ -54,7 +54,7 @@ export function failOneSync(simulation: Simulation): void {
   world.faults.push(failingOnce(kinds, { error: 'EIO' }, prng.between(1, 60)))
 }
 
-/** The disk refuses single operations for reasons that pass. */
+/** Makes single disk operations fail with transient errors. */
 export function refuseSome(simulation: Simulation): void {
   const { world, prng } = simulation
   const error = prng.pick(['ENOSPC', 'EDQUOT'] as const)
@@ -63,7 +63,7 @@ export function refuseSome(simulation: Simulation): void {
   if (prng.chance(0.3)) world.faults.push(failing(prng, ['rename', 'makeDirectory', 'truncate'], { error }, 0.1))
 }
 
-/** The disk breaks: reads and writes fail for good reasons. */
+/** Simulates a failing disk: reads and writes fail with `EIO`. */
 export function breakSome(simulation: Simulation): void {
   const { world, prng } = simulation
   const reads = prng.chance(0.6)
@@ -75,7 +75,7 @@ export function breakSome(simulation: Simulation): void {
   }
 }
 
-/** A disk that is slow, all the time or in fits. */
+/** Makes the disk slow, either constantly or with occasional stalls. */
 export function slowDown(simulation: Simulation): void {
   const { world, prng } = simulation
   world.count('slow disks')
