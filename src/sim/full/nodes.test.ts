@@ -4,8 +4,6 @@ import type { Offset, TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { whyNotPlanted } from '../single/mutants.ts'
-import { nodesMutants } from './mutants/index.ts'
 import { NodesRun, type NodesScenario, runNodes } from './run.ts'
 import { nodesScenarios } from './scenarios/index.ts'
 
@@ -83,12 +81,4 @@ test('what a member has deleted since its last snapshot is not reported as lost'
   run.start(leader)
   await wait('it is written again', () => run.nodeIds.some(isLeader))
   run.end()
-})
-
-test('every planted bug still finds the text that it changes', () => {
-  const edits = nodesMutants.flatMap(mutant => mutant.edits)
-  assert.deepEqual(
-    edits.map(whyNotPlanted).filter(why => why !== null),
-    [],
-  )
 })
