@@ -58,11 +58,16 @@ async function scene(context: TestContext, isStateless: boolean, version: 1 | 2 
     /** What a `read_committed` consumer gets, once it can read to the end and the cluster is healthy. */
     async committed() {
       await ground.finish(ground.append('t', 0, 'after'), 120_000)
-      const isStable = () => ground.partition('t')?.lastStableOffset === ground.partition('t')?.highWatermark
+      let end = -1
+      const isStable = () => {
+        end = ground.partition('t')?.highWatermark ?? -1
+        return ground.partition('t')?.lastStableOffset === end
+      }
       assert.ok(await run.poll(isStable, 500, 20_000), 'the transaction is ended')
       await run.mustBeHealthy(leader)
+      assert.deepEqual(run.anomalies, [])
       const values: string[] = []
-      for (let from = 0; from < (ground.partition('t')?.highWatermark ?? 0); ) {
+      for (let from = 0; from < end; ) {
         const { bytes, aborted } = await retried(() => server.read('t', 0, from, 1 << 20))
         const { found, next } = committedValues(bytes, aborted, from)
         values.push(...found.map(({ value }) => value))
