@@ -37,6 +37,8 @@ export async function withBroker<T>(
 ): Promise<T> {
   const socket = await socketTo(address)
   socket.setTimeout(waitMsMax, () => socket.destroy(new Error('no answer')))
+  // A failure between two requests is reported by the second.
+  socket.on('error', () => undefined)
   try {
     return await task({
       async ask(api, version, body) {
@@ -98,6 +100,7 @@ export function brokerConfigAt(
 }
 
 function nextFrame(socket: Socket): Promise<Rope> {
+  if (socket.destroyed) return Promise.reject(socket.errored ?? new Error('closed'))
   const frames = new FrameReader({ bytesMin: 4, bytesMax: answerBytesMax })
   return new Promise((resolve, reject) => {
     const onEnd = (error: Error) => reject(error)
