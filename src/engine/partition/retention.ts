@@ -45,11 +45,10 @@ export class PartitionRetention {
     const state = this.#state
     const offset = before === -1 ? state.highWatermark : before
     if (offset > state.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: state.logStartOffset }
-    if (offset > state.logStartOffset) {
-      const sealing = rolls.rollIfDeleted(offset)
-      if (sealing !== null) await sealing
-      await this.#advanceStart(offset)
-    }
+    // Also if the log start stays: the roll of an earlier request may have timed out.
+    const sealing = rolls.rollIfDeleted(offset)
+    if (sealing !== null) await sealing
+    if (offset > state.logStartOffset) await this.#advanceStart(offset)
     // Wait until the change is in the object store, or a restart from the store could bring the records back.
     if (state.record?.config.flush === 'store') await state.node.stored.wait(state.node.metadata.applied, storedMsMax)
     if (state.isClosed) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', logStartOffset: -1 as Offset }
