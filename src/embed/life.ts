@@ -47,7 +47,7 @@ export class Life {
       remove: path => this.#do(() => disk.remove(path)),
       removeDirectory: path => this.#do(() => disk.removeDirectory(path)),
       syncDirectory: path => this.#do(() => disk.syncDirectory(path)),
-      space: () => this.#do(() => disk.space()),
+      space: path => this.#do(() => disk.space(path)),
     }
   }
 

@@ -27,7 +27,7 @@ export interface Disk {
   readonly hasJournalApart?: boolean
   /**
    * The path of the data directory and the capacity of its file system, for health checks and reports. With `path`,
-   * describes the file system that holds that path.
+   * describes the file system that holds that path, which must exist.
    */
   space(path?: string): Promise<DiskSpace>
 }

@@ -196,6 +196,7 @@ export class LogStore {
       ...io,
       journalFileBytes: settings.journal.fileBytes,
       onLittle: ({ freeBytes, totalBytes }, of) => hooks.report({ event: 'little room', freeBytes, totalBytes, of }),
+      onGone: error => this.#fail(error),
     })
     this.flusher = new Flusher({
       clock: io.clock,

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemCode } from '../base/errors.ts'
 import { ManualClock } from '../sim/fakes/clock.ts'
 import { MemoryDisk } from '../sim/fakes/disk.ts'
 import { FileSystem } from '../sim/fakes/file-system.ts'
@@ -7,6 +8,19 @@ import { rest } from './journal.test-kit.ts'
 import { RoomWatch } from './room-watch.ts'
 
 const gib = 2 ** 30
+
+test('a deleted directory is reported once; other errors are not', async () => {
+  const [disk, clock, gone] = [new MemoryDisk({ files: new FileSystem() }), new ManualClock(), [] as unknown[]]
+  const codes = ['EIO', 'ENOENT', 'ENOENT']
+  disk.space = () => Promise.reject(Object.assign(new Error(), { code: codes.shift() }))
+  const onGone = (error: unknown) => void gone.push(systemCode(error))
+  new RoomWatch({ disk, clock, journalFileBytes: 1000, onLittle: () => assert.fail(), onGone }).start()
+  for (let checks = 0; checks < 3; checks++) {
+    await rest()
+    await clock.run(10_000)
+  }
+  assert.deepEqual(gone, ['ENOENT'])
+})
 
 test('little room is told once, and again only after there was plenty', async () => {
   const files = new FileSystem()
@@ -17,6 +31,7 @@ test('little room is told once, and again only after there was plenty', async ()
     clock,
     journalFileBytes: 1000,
     onLittle: ({ freeBytes }) => void told.push(freeBytes),
+    onGone: assert.fail,
   })
   // An empty disk: its size is its room. Below two journal files it is little, whatever share that is.
   const at = async (bytes: number) => {

@@ -1,4 +1,8 @@
-/** Checks the disk's free space periodically, so that the operator is warned before the disk is full. */
+/**
+ * Checks the disk's free space periodically, so that the operator is warned before the disk is full. The same check
+ * notices a deleted directory, whose open files would otherwise take writes that no restart can find.
+ */
+import { systemCode } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskSpace } from '../io/disk.ts'
 import { journalFolder } from './journal-files.ts'
@@ -19,6 +23,7 @@ export class RoomWatch {
   readonly #clock: Clock
   readonly #littleBytesMin: number
   readonly #onLittle: (space: DiskSpace, of: Watched) => void
+  readonly #onGone: (error: unknown) => void
   readonly #told = new Set<Watched>()
   #timer: Timer | null = null
   #stopped = false
@@ -29,11 +34,13 @@ export class RoomWatch {
     journalFileBytes: number
     /** Called once when free space falls below the threshold, and again only after it has recovered. */
     onLittle: (space: DiskSpace, of: Watched) => void
+    onGone: (error: unknown) => void
   }) {
     this.#disk = options.disk
     this.#clock = options.clock
     this.#littleBytesMin = 2 * options.journalFileBytes
     this.#onLittle = options.onLittle
+    this.#onGone = options.onGone
   }
 
   start(): void {
@@ -46,14 +53,25 @@ export class RoomWatch {
   }
 
   async #look(): Promise<void> {
-    // If the free space cannot be determined, there is no warning.
-    const space = await this.#disk.space().catch(() => null)
-    const ofJournal = this.#disk.hasJournalApart ? await this.#disk.space(journalFolder).catch(() => null) : null
+    const isApart = this.#disk.hasJournalApart === true
+    // Ask for the journal's folder, because a mount point remains when its contents are deleted.
+    const space = await this.#spaceOf(isApart ? '.' : journalFolder)
+    const ofJournal = isApart ? await this.#spaceOf(journalFolder) : null
     if (this.#stopped) return
     this.space = space ?? this.space
     if (space !== null) this.#judge(space, 'data')
     if (ofJournal !== null) this.#judge(ofJournal, 'journal')
     this.#timer = this.#clock.setTimer(lookMs, () => void this.#look())
+  }
+
+  /** Null if the free space cannot be determined; then there is no warning. */
+  #spaceOf(path: string): Promise<DiskSpace | null> {
+    return this.#disk.space(path).catch(error => {
+      if (systemCode(error) !== 'ENOENT' || this.#stopped) return null
+      this.stop()
+      this.#onGone(error)
+      return null
+    })
   }
 
   #judge(space: DiskSpace, of: Watched): void {

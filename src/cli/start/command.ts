@@ -8,7 +8,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
-import { exitCodes, isDiskFull, TidelogError } from '../../base/errors.ts'
+import { exitCodes, isDiskFull, systemCode, TidelogError } from '../../base/errors.ts'
 import { memoryLimit, setMemoryLimit } from '../../base/memory-budget.ts'
 import type { Discard } from '../../engine/stateless/entry.ts'
 import { nodeClock } from '../../platform/clock.ts'
@@ -173,6 +173,8 @@ function sentenceOf(error: unknown): string {
   const cause = error.cause instanceof Error ? error.cause.message : ''
   const what = cause === '' || error.message.includes(cause) ? error.message : `${error.message} (${cause})`
   if (error.code !== 'DISK_FAILED') return what
+  if (systemCode(error.cause) === 'ENOENT')
+    return `${what}; files of the running broker were deleted or moved: if they were moved, put them back, then start again`
   return `${what}; acknowledged records are on disk, but no more can be written: check the disk, then start again`
 }
 

@@ -258,6 +258,9 @@ export class ClusterHealth implements Health {
 
 type Member = Pick<Node, 'peer' | 'metadata' | 'others' | 'isLive' | 'connectedPeers' | 'raft'>
 
+/** Such a node still follows its newer metadata. When it registers again, it is refused with advice. */
+const restoredHint = ' (if it had joined, and this cluster was restored from older backups, restart it)'
+
 function memberProblems(node: Member): ClusterProblem[] {
   const { peer: self, metadata, others } = node
   if (others.length === 0) return []
@@ -272,7 +275,8 @@ function memberProblems(node: Member): ClusterProblem[] {
     const known = metadata.nodes.get(nodeId)
     const say = (code: ClusterProblem['code'], what: string) =>
       problems.push({ code, message: `node ${nodeId} ${what}` })
-    if (known === undefined) say('NODE_DOWN', 'has not joined the cluster yet')
+    if (known === undefined)
+      say('NODE_DOWN', `has not joined the cluster yet${reached.has(nodeId) ? restoredHint : ''}`)
     if (known?.isUp !== true) continue
     // Check the connection too: a node counts as up until its lease expires, and a new controller grants every node a
     // lease. The node's disk may be gone by then.

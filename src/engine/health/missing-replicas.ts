@@ -44,7 +44,8 @@ export function whyLacking(partition: PartitionStore, wanted: number, lack: Lack
   const lost = unreadable.filter(isLostRange)
   const offline = partition.leader < 0 ? [] : unreadable.filter(range => !isLostRange(range))
   const parts = [
-    ...(lost.length > 0 ? [`${rangesText(lost)} are lost`] : []),
+    // A recovery may still find the beginning of an open segment on a disk that has rejoined.
+    ...(lost.length > 0 ? [`${rangesText(lost)} ${lost.at(-1)?.end === null ? 'may be' : 'are'} lost`] : []),
     ...(offline.length > 0 ? [`${rangesText(offline)} are on no node that is up`] : []),
     ...(partition.leader < 0 ? ['it has no leader'] : []),
     ...(dead.length > 0 ? [`${nodesText(dead)} ${dead.length === 1 ? 'is' : 'are'} down`] : []),

@@ -110,9 +110,9 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
       tellUnsynced = undefined
     },
 
-    space: () =>
+    space: (path = '.') =>
       new Promise((resolve, reject) => {
-        fs.statfs(root, (error, stats) => {
+        fs.statfs(at(path), (error, stats) => {
           if (error) reject(error)
           else resolve(spaceOf(resolvePath(root), stats))
         })

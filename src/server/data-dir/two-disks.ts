@@ -35,6 +35,6 @@ export function withJournalOn(data: Disk, journal: Disk): Disk {
       await diskOf(path).syncDirectory(path)
       if (path === '.') await journal.syncDirectory(path)
     },
-    space: (path = '.') => diskOf(path).space(),
+    space: (path = '.') => diskOf(path).space(path),
   }
 }

@@ -1,0 +1,58 @@
+/** What an operator does to running processes by mistake, and what the processes then say. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { rename, writeFile } from 'node:fs/promises'
+import { type AddressInfo, createServer } from 'node:net'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { withBroker } from '../../src/cli/client/broker-ask.ts'
+import { apis } from '../../src/wire/api-keys.ts'
+import { append, create, healthyValues, lastWords, offline, reportOf, small, untilHealthy } from '../support/advice.ts'
+import { cliAt, ready, site } from '../support/stateless-site.ts'
+import { steadyPort } from '../support/tidelog.ts'
+
+test('a broker whose journal is moved away stops acknowledging, and has all records when it is put back', async () => {
+  await using at = await site(small)
+  const node = await at.start('broker')
+  await create(node, 'orders')
+  await append(node, 'orders', 'before')
+  await rename(join(node.dataDir, 'journal'), at.pathOf('moved'))
+  assert.match(await lastWords(node), /were deleted or moved: if they were moved, put them back/)
+  await rename(at.pathOf('moved'), join(node.dataDir, 'journal'))
+  assert.deepEqual(await healthyValues(await at.start('broker')), ['before'])
+})
+
+test('a command whose broker is gone between two requests fails instead of waiting', async () => {
+  await using server = createServer(socket => socket.destroy()).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  await withBroker({ host: '127.0.0.1', port: (server.address() as AddressInfo).port }, async broker => {
+    for (let n = 0; n < 3; n++) await assert.rejects(broker.ask(apis.metadata, 1, { topics: [] }))
+  })
+})
+
+test('backups are restored beside a node that joined later: health names it, and its restart ends that', async () => {
+  await using at = await site(small)
+  await writeFile(at.pathOf('secret'), 'a secret of sixteen bytes and more\n')
+  const secret = ['--cluster-secret-file', at.pathOf('secret')]
+  const ports = [await steadyPort(), await steadyPort(), await steadyPort()]
+  const peers = ports.map((port, i) => `${i + 1}@127.0.0.1:${port}`).join(',')
+  const founder = (id: number) => at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers, ...secret)
+  const joining = ['--join', `127.0.0.1:${ports[0]}`, '--peer-port', `${await steadyPort()}`, ...secret]
+
+  const founders = await ready(founder(1), founder(2), founder(3))
+  await untilHealthy(founders[0])
+  await create(founders[0], 'orders')
+  await cliAt(founders[0]).text(['produce', 'orders'], 'before\n')
+  for (const node of founders) await cliAt(node).text(['backup', `${node.dataDir}-backup`])
+  const joiner = await at.start('node-4', ...joining)
+  await untilHealthy(joiner)
+
+  await at.wipe(...founders)
+  for (const { dataDir } of founders)
+    await offline.text(['restore', `${dataDir}-backup`, '--data-dir', dataDir, '--all-nodes'])
+  const [first] = await ready(founder(1), founder(2), founder(3))
+  await reportOf(first, ({ problems }) => problems.some(({ message }) => /^node 4 .*restart it/.test(message)))
+  await joiner.stop()
+  assert.match(await lastWords(at.spawn('node-4', ...joining)), /tidelog rejoin/)
+  assert.deepEqual(await healthyValues(first), ['before'])
+})
