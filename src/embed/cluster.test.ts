@@ -125,7 +125,7 @@ describe('a cluster in a program', () => {
   })
 
   it('says what is wrong with a number, a topic, a group, an option', async () => {
-    await assert.rejects(cluster.kill(4), { code: 'USAGE', message: 'There is no broker 4; this cluster has 1 to 3.' })
+    await assert.rejects(cluster.kill(4), { code: 'USAGE', message: 'There is no broker 4; this cluster has 1, 2, 3.' })
     await assert.rejects(cluster.restart('1' as never), { code: 'USAGE' })
     assert.throws(() => cluster.broker(0), { code: 'USAGE' })
     assert.throws(() => cluster.partition([1], [2, 7]), { code: 'USAGE' })

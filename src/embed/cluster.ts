@@ -449,7 +449,7 @@ export class TestCluster implements AsyncDisposable {
     this.#assertOpen()
     const member = this.#members.get(id)
     if (member !== undefined) return member
-    throw wrongUse(`There is no broker ${shown(id)}; this cluster has 1 to ${this.#members.size}.`)
+    throw wrongUse(`There is no broker ${shown(id)}; this cluster has ${[...this.#members.keys()].join(', ')}.`)
   }
 
   #assertOpen(): void {

@@ -340,6 +340,7 @@ describe('a producer in a transaction', () => {
       noteBatch(producers, sent(0, 0, id), id as Offset, (id + 1) as Offset, 5, 'records')
     }
     assert.equal(told(checkBatch(producers, sent(0, 0, producersMax), 'records')), 'THROTTLED')
+    assert.equal(told(checkBatch(producers, sent(0, 0, producersMax), null)), 'THROTTLED')
     assert.equal(told(checkBatch(producers, sent(1, 0, 5), 'records')), 'append')
   })
 

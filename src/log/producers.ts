@@ -99,7 +99,8 @@ export function checkBatch(table: ProducerTable, header: Sequenced, part: Transa
   if (header.producerId < 0) return append
   const state = table.get(header.producerId)
   // The producer is new, or was forgotten through expiry or retention. As in Kafka, any sequence number is accepted.
-  if (state === undefined) return part === 'records' && isFullOfTransactions(table) ? noRoom : append
+  // A full table could not remember it, and would not recognize its retries. A marker needs no memory.
+  if (state === undefined) return (part === 'records' || part === null) && isFullOfTransactions(table) ? noRoom : append
   if (header.producerEpoch < state.epoch) {
     return refuse(
       'INVALID_PRODUCER_EPOCH',

@@ -3,9 +3,9 @@ import * as fs from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
-import type { DiskId } from '../../base/ids.ts'
 import { emptyRope, ropeOf } from '../../base/rope.ts'
 import { sideBySide } from '../../base/side-by-side.ts'
+import { noDisk } from '../../cluster/peer-records.ts'
 import { findCluster } from '../../engine/stateless/store.ts'
 import { sleep } from '../../io/clock.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../../io/object-store.ts'
@@ -38,7 +38,6 @@ const pieceBytes = 8 << 20
 const putsMax = 4
 /** Longest backoff between retries. All retries together take about half a minute. */
 const retryMsMax = 15_000
-const noDisk = '0'.repeat(32) as DiskId
 
 export const volumesNote =
   'this backup lacks the records that were only on --journal-store volumes, usually up to a minute of them, and may have a part of a transaction; after a restore, start the cluster once with --accept-data-loss and without the old volumes'

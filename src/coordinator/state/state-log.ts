@@ -678,7 +678,7 @@ class Odd {
   readonly #counts = new Map<string, number>()
 
   note(why: string): void {
-    const key = this.#counts.size < reasonsMax ? why : 'other records are not understood'
+    const key = this.#counts.has(why) || this.#counts.size < reasonsMax ? why : 'other records are not understood'
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
   }
 
