@@ -62,6 +62,8 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Acknowledge in milliseconds with a volume': 'test/operations/diskless.test.ts',
   'What a month costs': 'test/operations/diskless.test.ts',
   'Run it on several machines': 'test/clients/stateless.test.ts',
+  'Back up a stateless cluster': 'test/clients/stateless-backup.test.ts',
+  'A data directory is refused': 'test/clients/refused-disks.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
 }
 
