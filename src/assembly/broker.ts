@@ -114,7 +114,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
   const groups = new GroupCoordinator(options)
   const calls = options.calls == null ? null : callsTo(storage.nodeId, options.calls, () => broker, onFatal)
   const forwarder = calls === null ? null : new Forwarder({ storage, clock, calls })
-  if (forwarder !== null && storage.clusterClock != null)
+  if (forwarder !== null && storage.clusterClock !== null)
     storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
   const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
   const markers = new MarkerWriter({ storage, groups })
@@ -192,7 +192,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
   let takes: TakeServer | null = null
   if (cluster !== null) {
     const { forwarder } = cluster
-    storage.readElsewhere?.(new CopiesElsewhere({ forwarder, storage, clock }))
+    storage.readElsewhere(new CopiesElsewhere({ forwarder, storage, clock }))
     takes = new TakeServer({ storage, clock, groups, forwarder, door: cursorDoor(parts, local) })
   }
   const activity: Activity = new Activity({ ...parts, onFault: error => parts.onFault(error, 'activity') })
@@ -202,11 +202,11 @@ export function assembleBroker(given: BrokerOptions): Broker {
     listNodesHandler,
     replicateTopicHandler,
     ...queueToolHandlers(({ principal, clientHost, alias }) => broker.door(principal, clientHost, alias).queues),
-    sweepHandler(() => storage.sweeping?.() ?? null),
+    sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),
   ]
   const forPeers = [
-    ...(storage.recovery === undefined ? [] : [surveyHandler(storage.recovery)]),
+    surveyHandler(storage.recovery),
     outcomesHandler(transactions),
     fatesHandler(transactions),
     ...queueHandlers(queues),

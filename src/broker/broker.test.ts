@@ -248,8 +248,8 @@ test('there is one handler for every API of the table', () => {
 for (const name of names) {
   for (const version of versionsOf(apis[name].request)) {
     test(`pitfall 34: ${name} ${version} may be the first request of a connection`, async () => {
-      const broker = testBroker()
-      broker.storage.add('t')
+      const broker = await testBroker()
+      await broker.storage.add('t')
       const answer = broker.broker.handle(ropeOf(frameOf(name, version, broker)), connection)
       await broker.clock.run(10)
       const { correlationId, body } = answerOf(apis[name], version, await answer)
@@ -265,8 +265,8 @@ for (const name of names) {
   test(`Q6 ${name} in a version that is not served closes the connection, with ApiVersions as the exception`, async () => {
     const { versions, key } = apis[name]
     for (const version of [versions[0] - 1, versions[1] + 1, 32767, -32768]) {
-      const broker = testBroker()
-      broker.storage.add('t')
+      const broker = await testBroker()
+      await broker.storage.add('t')
       const frame = frameOf(name, versions[1], broker)
       frame.writeInt16BE(version, 2)
       const answer = broker.broker.handle(ropeOf(frame), connection)
@@ -278,8 +278,8 @@ for (const name of names) {
 }
 
 test('Q1 Produce 0 to 2 closes the connection, though it is advertised', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   for (const version of [0, 1, 2]) {
     const frame = frameOf('produce', 3, broker)
     frame.writeInt16BE(version, 2)
@@ -288,7 +288,7 @@ test('Q1 Produce 0 to 2 closes the connection, though it is advertised', async (
 })
 
 test('Q6 an API that does not exist closes the connection', async () => {
-  const { broker } = testBroker()
+  const { broker } = await testBroker()
   for (const key of [4, 52, 1000, -1]) {
     const frame = Buffer.alloc(20)
     frame.writeInt16BE(key, 0)
@@ -297,8 +297,8 @@ test('Q6 an API that does not exist closes the connection', async () => {
 })
 
 test('Q6 a request that is cut short or no request closes the connection', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const whole = frameOf('metadata', 12, broker)
   for (const frame of [whole.subarray(0, -1), whole.subarray(0, 5), Buffer.alloc(0)]) {
     await assert.rejects(broker.broker.handle(ropeOf(frame), connection), ProtocolError)
@@ -306,15 +306,15 @@ test('Q6 a request that is cut short or no request closes the connection', async
 })
 
 test('bytes behind a request are none of it: librdkafka 2.0 sends one too many with ListGroups', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const whole = frameOf('metadata', 12, broker)
   assert.ok(await broker.broker.handle(ropeOf(Buffer.concat([whole, Buffer.alloc(1)])), connection))
 })
 
 test('Q5 the client id of a flexible header is an old string; it reaches whoever logs', async () => {
-  const broker = testBroker()
-  const [partition] = broker.storage.add('t').partitions
+  const broker = await testBroker()
+  const [partition] = (await broker.storage.add('t')).partitions
   partition!.highWatermark = offset(1)
   partition!.fault = new Error('a surprise')
   for (const version of [11, 12]) await broker.broker.handle(ropeOf(frameOf('fetch', version, broker)), connection)
@@ -328,16 +328,22 @@ test('Q5 the client id of a flexible header is an old string; it reaches whoever
 })
 
 test('mutated requests are answered or close the connection; nothing else ever comes of them', async () => {
-  const clean = testBroker()
-  clean.storage.add('t')
-  const cases = names.flatMap(name => versionsOf(apis[name].request).map(version => frameOf(name, version, clean)))
+  const start = async () => {
+    const broker = await testBroker()
+    return { broker, topic: await broker.storage.add('t'), runsLeft: 25 }
+  }
+  let shared = await start()
+  const cases = names.flatMap(name =>
+    versionsOf(apis[name].request).map(version => frameOf(name, version, shared.broker)),
+  )
   await fc.assert(
     fc.asyncProperty(
       fc.nat(cases.length - 1),
       fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { minLength: 1, maxLength: 4 }),
       async (which, changes) => {
-        const broker = testBroker()
-        broker.storage.add('t')
+        // An engine for each run would be slow. Runs share one while the topic that the frames name is unchanged.
+        if (shared.runsLeft-- === 0 || shared.broker.storage.topicByName('t') !== shared.topic) shared = await start()
+        const { broker } = shared
         const frame = Buffer.from(cases[which]!)
         for (const [at, byte] of changes) if (at >= 4 && at < frame.length) frame[at] = byte
         const closing = new AbortController()
@@ -357,9 +363,9 @@ test('mutated requests are answered or close the connection; nothing else ever c
 // What goes wrong inside
 
 /** A broker whose storage fails wherever a request may touch it. */
-function failing(error: Error): TestBroker {
-  const broker = testBroker()
-  const [partition] = broker.storage.add('t').partitions
+async function failing(error: Error): Promise<TestBroker> {
+  const broker = await testBroker()
+  const [partition] = (await broker.storage.add('t')).partitions
   const fail = () => {
     throw error
   }
@@ -377,7 +383,7 @@ const touchStorage: readonly ApiName[] = ['fetch', 'listOffsets', 'createTopics'
 for (const name of touchStorage) {
   for (const version of versionsOf(apis[name].request)) {
     test(`${name} ${version} is answered with UNKNOWN_SERVER_ERROR when something unforeseen happens`, async () => {
-      const broker = failing(new Error('a surprise'))
+      const broker = await failing(new Error('a surprise'))
       const answer = await broker.broker.handle(ropeOf(frameOf(name, version, broker)), connection)
       assert.ok(errorsIn(answerOf(apis[name], version, answer).body).includes(-1))
       assert.equal(broker.faults.length, 1)
@@ -386,14 +392,14 @@ for (const name of touchStorage) {
 
   test(`${name}: a broken invariant or a broken disk is not answered but stops the process`, async () => {
     for (const error of [new InvariantViolation('it holds'), new TidelogError('DISK_FAILED', 'no sync')]) {
-      const broker = failing(error)
+      const broker = await failing(error)
       const { versions } = apis[name]
       await assert.rejects(broker.broker.handle(ropeOf(frameOf(name, versions[1], broker)), connection), error)
     }
   })
 
   test(`${name}: a storage that is closing closes the connection`, async () => {
-    const broker = failing(new TidelogError('CLOSED', 'stopping'))
+    const broker = await failing(new TidelogError('CLOSED', 'stopping'))
     const { versions } = apis[name]
     await assert.rejects(broker.broker.handle(ropeOf(frameOf(name, versions[1], broker)), connection), ProtocolError)
   })
@@ -401,9 +407,9 @@ for (const name of touchStorage) {
 
 for (const name of names) {
   for (const version of versionsOf(apis[name].request)) {
-    test(`${name} ${version} has an answer for a request that failed as a whole`, () => {
-      const broker = testBroker()
-      broker.storage.add('t')
+    test(`${name} ${version} has an answer for a request that failed as a whole`, async () => {
+      const broker = await testBroker()
+      await broker.storage.add('t')
       const api: Api = apis[name]
       const handler = handlers.find(candidate => candidate.api === api)!
       const { body } = decodeRequest(api, version, ropeOf(frameOf(name, version, broker)))

@@ -9,7 +9,7 @@ import { passing, TestCluster, type TestNode } from './testing/test-cluster.ts'
 const asked = { numPartitions: 3, replicationFactor: 3, assignments: [], configs: [] }
 
 async function withTopic(set: Record<string, string> = {}, more: object = {}) {
-  const all = new TestCluster(3, set)
+  const all = await TestCluster.open(3, set)
   const { topics } = await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked, ...more }] })
   assert.equal(errorIn(topics[0]), 'NONE')
   return all
@@ -70,7 +70,7 @@ test('every node tells of the same nodes, controller, leaders and replicas', asy
 })
 
 test('a client is told the addresses of the listener by which it came', async () => {
-  const all = new TestCluster(3)
+  const all = await TestCluster.open(3)
   for (const { storage } of [all.node(2), all.node(3)])
     storage.addresses = [...storage.addresses, { name: 'INSIDE', host: `10.0.0.${storage.nodeId}`, port: 7 }]
   const inside = await all.node(1).ask(apis.metadata, 12, { topics: [] }, { listener: 'INSIDE' })
@@ -171,7 +171,7 @@ test('a new leader that does not know the end yet puts off who asks for offsets'
 })
 
 test('a node that does not know a topic catches up before it says so', async () => {
-  const all = new TestCluster(3)
+  const all = await TestCluster.open(3)
   const behind = all.node(2)
   behind.storage.fallBehind()
   await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
@@ -183,7 +183,7 @@ test('a node that does not know a topic catches up before it says so', async () 
 })
 
 test('a batch for a topic that its leader does not know yet is taken', async () => {
-  const all = new TestCluster(3)
+  const all = await TestCluster.open(3)
   all.node(2).storage.fallBehind()
   await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
   assert.equal(errorIn((await produce(all.node(2), 1)).partition), 'NONE')
@@ -192,7 +192,7 @@ test('a batch for a topic that its leader does not know yet is taken', async () 
 })
 
 test('what comes behind a request that waits for news of its topic does not overtake it', async () => {
-  const all = new TestCluster(3)
+  const all = await TestCluster.open(3)
   const { storage, ask } = all.node(2)
   const arrived = Promise.withResolvers<void>()
   const catchUp = storage.catchUp.bind(storage)
@@ -213,7 +213,7 @@ test('what comes behind a request that waits for news of its topic does not over
 })
 
 test('without a quorum a node answers what it knows', async () => {
-  const all = new TestCluster(3)
+  const all = await TestCluster.open(3)
   const { storage } = all.node(2)
   storage.fallBehind()
   storage.isCutOff = true
@@ -224,7 +224,7 @@ test('without a quorum a node answers what it knows', async () => {
 
 test('a topic gets as many replicas as there are nodes, up to three, unless something else is set', async () => {
   const factor = async (nodes: number, set: Record<string, string> = {}) => {
-    const all = new TestCluster(nodes, set)
+    const all = await TestCluster.open(nodes, set)
     const answer = await all.node(1).ask(apis.metadata, 12, { topics: [{ name: 'new' }] })
     return answer.topics[0]?.partitions[0]?.replicaNodes.length
   }
@@ -233,7 +233,7 @@ test('a topic gets as many replicas as there are nodes, up to three, unless some
 })
 
 test('more replicas than nodes are refused in the words of Kafka', async () => {
-  const all = new TestCluster(2)
+  const all = await TestCluster.open(2)
   const { topics } = await all.node(1).ask(apis.createTopics, 7, { topics: [{ name: 't', ...asked }] })
   assert.equal(errorIn(topics[0]), 'INVALID_REPLICATION_FACTOR')
   assert.equal(

@@ -30,7 +30,6 @@ import {
   stableGroup,
   sync,
 } from './testing/group-client.ts'
-import type { MemoryPartition } from './testing/memory-storage.ts'
 import {
   batchOf,
   errorIn,
@@ -40,6 +39,7 @@ import {
   testBroker,
   testConnection,
 } from './testing/test-broker.ts'
+import type { TestPartition } from './testing/test-storage.ts'
 import { TransactionClient } from './testing/transaction-client.ts'
 
 type Seen = KafkaErrorName | 'no answer'
@@ -62,8 +62,8 @@ async function produced(
 
 /** What a batch comes to that is made and sent to a fresh topic. */
 async function batchIsRefused(records: readonly (string | RecordDraft)[], options: BatchOptions = {}): Promise<Seen> {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   return produced(broker, 't', batchOf(records, { baseTimestamp: broker.clock.nowMs(), ...options }))
 }
 
@@ -103,7 +103,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   REPLICA_NOT_AVAILABLE: async () => {
     const asked = { topicId: strangeId, index: 0, segment: 1 }
     const frame = encodeRequest(readSealApi, 0, { correlationId: 1, clientId: 'a node' }, asked)
-    const answer = await testBroker().broker.handlePeer(sliceRope(frame, frameLengthBytes, frame.length))
+    const answer = await (await testBroker()).broker.handlePeer(sliceRope(frame, frameLengthBytes, frame.length))
     assert.ok(answer)
     return errorIn(decodeResponse(readSealApi, 0, answer).body)
   },
@@ -111,25 +111,25 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   // Anywhere
 
   UNKNOWN_SERVER_ERROR: async () => {
-    const broker = testBroker()
-    broker.storage.add('t').partitions[0]!.fault = new Error('a bug')
+    const broker = await testBroker()
+    ;(await broker.storage.add('t')).partitions[0]!.fault = new Error('a bug')
     return produced(broker, 't', batchOf(['x'], { baseTimestamp: broker.clock.nowMs() }))
   },
   INVALID_REQUEST: async () => {
     const topics = [{ name: 't', partitions: [0, 0].map(partitionIndex => ({ partitionIndex, timestamp: -1 })) }]
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     return errorIn((await broker.ask(apis.listOffsets, 7, { replicaId: -1, topics })).topics[0]?.partitions[1])
   },
   UNSUPPORTED_VERSION: async () => {
-    const { broker } = testBroker()
+    const { broker } = await testBroker()
     const request = Buffer.from([0, 18, 0, 90, 0, 0, 0, 5, 0xff, 0xff])
     const answer = await broker.handle(ropeOf(request), testConnection)
     return kafkaErrorName(Buffer.concat(answer!.chunks as Buffer[]).readInt16BE(8))
   },
   REQUEST_TIMED_OUT: async () => {
-    const broker = testBroker()
-    broker.storage.add('t').partitions[0]!.hold()
+    const broker = await testBroker()
+    ;(await broker.storage.add('t')).partitions[0]!.hold()
     const answer = produced(broker, 't', batchOf(['x'], { baseTimestamp: broker.clock.nowMs() }))
     broker.clock.advance(60_000)
     return answer
@@ -138,19 +138,22 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   // Who may what
 
   TOPIC_AUTHORIZATION_FAILED: async () => {
-    const broker = testBroker({}, nobodyMay)
-    broker.storage.add('t')
+    const broker = await testBroker({}, nobodyMay)
+    await broker.storage.add('t')
     return fetched(broker)
   },
   GROUP_AUTHORIZATION_FAILED: async () =>
-    errorIn(await testBroker({}, nobodyMay).ask(apis.findCoordinator, 3, { key: 'g' })),
+    errorIn(await (await testBroker({}, nobodyMay)).ask(apis.findCoordinator, 3, { key: 'g' })),
   CLUSTER_AUTHORIZATION_FAILED: async () =>
     errorIn(
-      await testBroker({}, nobodyMay).ask(apis.initProducerId, 4, { transactionalId: null, transactionTimeoutMs: 0 }),
+      await (await testBroker({}, nobodyMay)).ask(apis.initProducerId, 4, {
+        transactionalId: null,
+        transactionTimeoutMs: 0,
+      }),
     ),
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: async () =>
     errorIn(
-      await testBroker({}, nobodyMay).ask(apis.initProducerId, 4, {
+      await (await testBroker({}, nobodyMay)).ask(apis.initProducerId, 4, {
         transactionalId: 'x',
         transactionTimeoutMs: 1_000,
       }),
@@ -158,65 +161,67 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
 
   // What a plain broker has nothing of
 
-  ILLEGAL_SASL_STATE: async () => errorIn(await testBroker().ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })),
+  ILLEGAL_SASL_STATE: async () =>
+    errorIn(await (await testBroker()).ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })),
   SECURITY_DISABLED: async () => {
     const request = {
       ...{ resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null },
       ...{ operation: 1, permissionType: 1 },
     }
-    return errorIn(await testBroker().ask(apis.describeAcls, 3, request))
+    return errorIn(await (await testBroker()).ask(apis.describeAcls, 3, request))
   },
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED: async () =>
-    errorIn(await testBroker().ask(apis.describeDelegationToken, 3, { owners: null })),
+    errorIn(await (await testBroker()).ask(apis.describeDelegationToken, 3, { owners: null })),
   RESOURCE_NOT_FOUND: async () => {
     const users = [{ name: 'a' }]
-    return errorIn((await testBroker().ask(apis.describeUserScramCredentials, 0, { users })).results[0])
+    return errorIn((await (await testBroker()).ask(apis.describeUserScramCredentials, 0, { users })).results[0])
   },
   UNSUPPORTED_SASL_MECHANISM: () => scramAnswer({ mechanism: 9 }),
   UNACCEPTABLE_CREDENTIAL: () => scramAnswer({ iterations: 1 }),
   DUPLICATE_RESOURCE: () => scramAnswer({}, {}),
   NO_REASSIGNMENT_IN_PROGRESS: async () => {
-    const { ask, storage } = testBroker()
-    storage.add('t')
+    const { ask, storage } = await testBroker()
+    await storage.add('t')
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas: null }] }]
     const { responses } = await ask(apis.alterPartitionReassignments, 1, { topics })
     return errorIn(responses[0]?.partitions[0])
   },
-  BROKER_ID_NOT_REGISTERED: async () => errorIn(await testBroker().ask(apis.unregisterBroker, 0, { brokerId: 99 })),
+  BROKER_ID_NOT_REGISTERED: async () =>
+    errorIn(await (await testBroker()).ask(apis.unregisterBroker, 0, { brokerId: 99 })),
   INVALID_UPDATE_VERSION: async () => {
     const featureUpdates = [{ feature: 'transaction.version', maxVersionLevel: 3 }]
-    return errorIn(await testBroker().ask(apis.updateFeatures, 2, { featureUpdates }))
+    return errorIn(await (await testBroker()).ask(apis.updateFeatures, 2, { featureUpdates }))
   },
 
   // Topics
 
-  UNKNOWN_TOPIC_OR_PARTITION: () => fetched(testBroker()),
+  UNKNOWN_TOPIC_OR_PARTITION: async () => fetched(await testBroker()),
   UNKNOWN_TOPIC_ID: async () => {
     const request = { topics: [{ topicId: strangeId, name: null }] }
-    return errorIn((await testBroker().ask(apis.metadata, 12, request)).topics[0])
+    return errorIn((await (await testBroker()).ask(apis.metadata, 12, request)).topics[0])
   },
   LEADER_NOT_AVAILABLE: async () => {
-    const { ask, storage } = testBroker()
-    storage.add('t').partitions[0]!.leader = -1 as typeof otherNode
+    const { ask, storage } = await testBroker()
+    ;(await storage.add('t')).partitions[0]!.leader = -1 as typeof otherNode
     return errorIn((await ask(apis.metadata, 9, { topics: [{ name: 't' }] })).topics[0]?.partitions[0])
   },
   TOPIC_ALREADY_EXISTS: async () => {
-    const broker = testBroker()
-    broker.storage.add('t0')
+    const broker = await testBroker()
+    await broker.storage.add('t0')
     return created(broker, {})
   },
-  INVALID_TOPIC_EXCEPTION: () => created(testBroker(), { name: 'a/b' }),
-  INVALID_PARTITIONS: () => created(testBroker(), { numPartitions: 0 }),
-  INVALID_REPLICATION_FACTOR: () => created(testBroker(), { replicationFactor: 2 }),
-  INVALID_REPLICA_ASSIGNMENT: () =>
-    created(testBroker(), {
+  INVALID_TOPIC_EXCEPTION: async () => created(await testBroker(), { name: 'a/b' }),
+  INVALID_PARTITIONS: async () => created(await testBroker(), { numPartitions: 0 }),
+  INVALID_REPLICATION_FACTOR: async () => created(await testBroker(), { replicationFactor: 2 }),
+  INVALID_REPLICA_ASSIGNMENT: async () =>
+    created(await testBroker(), {
       ...{ numPartitions: -1, replicationFactor: -1 },
       assignments: [{ partitionIndex: 5, brokerIds: [1] }],
     }),
-  INVALID_CONFIG: () => created(testBroker(), { configs: [{ name: 'retention.ms', value: 'soon' }] }),
-  POLICY_VIOLATION: () => created(testBroker(), { numPartitions: 6_000 }, 2),
+  INVALID_CONFIG: async () => created(await testBroker(), { configs: [{ name: 'retention.ms', value: 'soon' }] }),
+  POLICY_VIOLATION: async () => created(await testBroker(), { numPartitions: 6_000 }, 2),
   TOPIC_DELETION_DISABLED: async () => {
-    const { ask } = testBroker({ 'delete.topic.enable': 'false' })
+    const { ask } = await testBroker({ 'delete.topic.enable': 'false' })
     return errorIn((await ask(apis.deleteTopics, 5, { topicNames: ['t'], timeoutMs: 1 })).responses[0])
   },
   MISMATCHED_ENDPOINT_TYPE: () => described(2),
@@ -225,8 +230,8 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   // Batches
 
   CORRUPT_MESSAGE: async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     const records = batchOf(['x'], { baseTimestamp: broker.clock.nowMs() })
     const bytes = Buffer.concat(records.chunks as Buffer[])
     bytes[bytes.length - 1]! ^= 1
@@ -236,13 +241,13 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   INVALID_TIMESTAMP: () => batchIsRefused(['x'], { baseTimestamp: 2 ** 50 }),
   MESSAGE_TOO_LARGE: () => batchIsRefused(['x'.repeat(2_000_000)]),
   RECORD_LIST_TOO_LARGE: async () => {
-    const broker = testBroker()
-    broker.storage.add('t', 1, { segmentBytes: 100, maxMessageBytes: 10_000 })
+    const broker = await testBroker()
+    await broker.storage.add('t', 1, { 'segment.bytes': '100', 'max.message.bytes': '10000' })
     return produced(broker, 't', batchOf(['x'.repeat(1_000)], { baseTimestamp: broker.clock.nowMs() }))
   },
   UNSUPPORTED_COMPRESSION_TYPE: async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     const compression = { codec: 'zstd', compress: (bytes: Buffer) => bytes } as const
     const records = batchOf(['x'], { baseTimestamp: broker.clock.nowMs(), compression })
     const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
@@ -250,8 +255,8 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     return errorIn(answer.responses[0]?.partitionResponses[0])
   },
   INVALID_REQUIRED_ACKS: async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     return produced(broker, 't', batchOf(['x']), { acks: 2 })
   },
   NOT_ENOUGH_REPLICAS: async () => {
@@ -281,42 +286,42 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   // Reading
 
   OFFSET_OUT_OF_RANGE: async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     return fetched(broker, {}, { fetchOffset: 7 })
   },
   NOT_LEADER_OR_FOLLOWER: async () => {
-    const broker = testBroker()
-    broker.storage.add('t').partitions[0]!.leader = otherNode
+    const broker = await testBroker()
+    ;(await broker.storage.add('t')).partitions[0]!.leader = otherNode
     return fetched(broker)
   },
-  OFFSET_NOT_AVAILABLE: () => {
-    const broker = testBroker()
-    broker.storage.add('t').partitions[0]!.isReady = false
+  OFFSET_NOT_AVAILABLE: async () => {
+    const broker = await testBroker()
+    ;(await broker.storage.add('t')).partitions[0]!.isReady = false
     return fetched(broker)
   },
   NOT_COORDINATOR: async () => {
-    const broker = testBroker()
-    for (const partition of broker.storage.add(offsetsTopicName, 50).partitions) partition.leader = otherNode
+    const broker = await testBroker()
+    for (const partition of (await broker.storage.add(offsetsTopicName, 50)).partitions) partition.leader = otherNode
     return errorIn((await broker.ask(apis.describeGroups, 5, { groups: ['g'] })).groups[0])
   },
   FENCED_LEADER_EPOCH: () => epochIs(4),
   UNKNOWN_LEADER_EPOCH: () => epochIs(6),
-  FETCH_SESSION_ID_NOT_FOUND: () => fetched(testBroker(), { sessionId: 99, sessionEpoch: 1 }),
+  FETCH_SESSION_ID_NOT_FOUND: async () => fetched(await testBroker(), { sessionId: 99, sessionEpoch: 1 }),
   INVALID_FETCH_SESSION_EPOCH: () => sessionIsRefused(12, 7),
   FETCH_SESSION_TOPIC_ID_ERROR: () => sessionIsRefused(13, 1),
 
   // Groups
 
   COORDINATOR_NOT_AVAILABLE: async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     broker.storage.createRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
     const { coordinators } = await broker.ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: ['g'] })
     return errorIn(coordinators[0])
   },
   COORDINATOR_LOAD_IN_PROGRESS: async () => {
-    const before = testBroker()
-    before.storage.add('t')
+    const before = await testBroker()
+    await before.storage.add('t')
     await commit(before, [1])
     // The disk does not answer for now.
     for (const partition of before.storage.topicByName(offsetsTopicName)?.partitions ?? []) {
@@ -335,12 +340,12 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   MEMBER_ID_REQUIRED: () => joined({}),
   UNKNOWN_MEMBER_ID: () => joined({ memberId: 'somebody' }),
   GROUP_MAX_SIZE_REACHED: async () => {
-    const broker = testBroker({ 'group.max.size': '1' })
+    const broker = await testBroker({ 'group.max.size': '1' })
     await stableGroup(broker)
     return errorIn(await answerTo(broker, joinOnce(broker, { groupInstanceId: 'second' })))
   },
   FENCED_INSTANCE_ID: async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const groupInstanceId = 'one'
     const first = await answerTo(broker, joinOnce(broker, { groupInstanceId }))
     await answerTo(broker, sync(broker, first, { ...assignAll([first.memberId]), groupInstanceId }))
@@ -348,33 +353,33 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     return errorIn(await answerTo(broker, joinOnce(broker, { groupInstanceId, memberId: first.memberId })))
   },
   ILLEGAL_GENERATION: async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [member] = await stableGroup(broker)
     return beat(broker, { ...member!, generationId: 99 })
   },
   REBALANCE_IN_PROGRESS: async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const memberId = await newMemberId(broker)
     void joinOnce(broker, { memberId })
     return beat(broker, member!)
   },
   OFFSET_METADATA_TOO_LARGE: async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     const partition = { partitionIndex: 0, committedOffset: 1, committedMetadata: 'm'.repeat(4_097) }
     const topics = [{ name: 't', partitions: [partition] }]
     return (await commit(broker, [], { topics }))[0] ?? 'no answer'
   },
   NON_EMPTY_GROUP: async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     await stableGroup(broker)
     return deleted(broker)
   },
-  GROUP_ID_NOT_FOUND: () => deleted(testBroker()),
+  GROUP_ID_NOT_FOUND: async () => deleted(await testBroker()),
   GROUP_SUBSCRIBED_TO_TOPIC: async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     const [{ memberId, generationId }] = (await stableGroup(broker)) as [Placed]
     await commit(broker, [1], { memberId, generationIdOrMemberEpoch: generationId })
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0 }] }]
@@ -385,7 +390,9 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   // Transactions
 
   INVALID_TRANSACTION_TIMEOUT: async () =>
-    errorIn(await testBroker().ask(apis.initProducerId, 4, { transactionalId: 'x', transactionTimeoutMs: 900_001 })),
+    errorIn(
+      await (await testBroker()).ask(apis.initProducerId, 4, { transactionalId: 'x', transactionTimeoutMs: 900_001 }),
+    ),
   INVALID_PRODUCER_ID_MAPPING: async () =>
     (await transaction(async client => [await client.end(nobody, true)]))[0]!.error,
   PRODUCER_FENCED: async () =>
@@ -426,18 +433,18 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     }),
   TRANSACTIONAL_ID_NOT_FOUND: async () => {
     const request = { transactionalIds: ['x'] }
-    return errorIn((await testBroker().ask(apis.describeTransactions, 0, request)).transactionStates[0])
+    return errorIn((await (await testBroker()).ask(apis.describeTransactions, 0, request)).transactionStates[0])
   },
   INVALID_REGULAR_EXPRESSION: async () => {
     const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern: '(' }
-    return errorIn(await testBroker().ask(apis.listTransactions, 2, request))
+    return errorIn(await (await testBroker()).ask(apis.listTransactions, 2, request))
   },
 
   // Queues
 
   BROKER_NOT_AVAILABLE: async () => {
-    const { broker, storage } = testBroker()
-    storage.add('t')
+    const { broker, storage } = await testBroker()
+    await storage.add('t')
     const { queues } = broker.door('User:me')
     await broker.close()
     const taken = await queues.take({ groupId, topic: 't' })
@@ -447,7 +454,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   // Quotas
 
   THROTTLING_QUOTA_EXCEEDED: async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const entity = [{ entityType: 'user', entityName: 'ANONYMOUS' }]
     const ops = [{ key: 'controller_mutation_rate', value: 1, remove: false }]
     await broker.ask(apis.alterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
@@ -476,14 +483,14 @@ const nobody = { producerId: 999, producerEpoch: 0 }
 async function transaction<T>(
   meet: (client: TransactionClient, first: ProducerIdentity, broker: TestBroker) => Promise<T>,
 ): Promise<T> {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const client = new TransactionClient(broker)
   return meet(client, await client.init(), broker)
 }
 
 async function joined(more: Join): Promise<Seen> {
-  const broker = testBroker()
+  const broker = await testBroker()
   return errorIn(await answerTo(broker, joinOnce(broker, more)))
 }
 
@@ -493,9 +500,9 @@ async function deleted(broker: TestBroker): Promise<Seen> {
 }
 
 /** An election of that type for a partition of which something is to be true. */
-async function elected(electionType: number, make: (partition: MemoryPartition) => void): Promise<Seen> {
-  const { ask, storage } = testBroker()
-  make(storage.add('t').partitions[0]!)
+async function elected(electionType: number, make: (partition: TestPartition) => void): Promise<Seen> {
+  const { ask, storage } = await testBroker()
+  make((await storage.add('t')).partitions[0]!)
   const topicPartitions = [{ topic: 't', partitions: [0] }]
   const answer = await ask(apis.electLeaders, 2, { electionType, topicPartitions, timeoutMs: 1_000 })
   return errorIn(answer.replicaElectionResults[0]?.partitionResult[0])
@@ -504,20 +511,20 @@ async function elected(electionType: number, make: (partition: MemoryPartition) 
 /** The cluster, as an endpoint of that type describes it. */
 async function described(endpointType: number): Promise<Seen> {
   const request = { includeClusterAuthorizedOperations: false, endpointType }
-  return errorIn(await testBroker().ask(apis.describeCluster, 1, request))
+  return errorIn(await (await testBroker()).ask(apis.describeCluster, 1, request))
 }
 
 /** A fetch by a client that believes in leader epoch `currentLeaderEpoch`, where 5 is right. */
 async function epochIs(currentLeaderEpoch: number): Promise<Seen> {
-  const broker = testBroker()
-  broker.storage.add('t').partitions[0]!.leaderEpoch = 5 as LeaderEpoch
+  const broker = await testBroker()
+  ;(await broker.storage.add('t')).partitions[0]!.leaderEpoch = 5 as LeaderEpoch
   return fetched(broker, {}, { currentLeaderEpoch })
 }
 
 /** A session that was opened by names is gone on with in another version, or at another epoch. */
 async function sessionIsRefused(version: number, sessionEpoch: number): Promise<Seen> {
-  const { ask, storage } = testBroker()
-  storage.add('t')
+  const { ask, storage } = await testBroker()
+  await storage.add('t')
   const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }] }]
   const opened = await ask(apis.fetch, 12, { maxWaitMs: 0, minBytes: 0, sessionId: 0, sessionEpoch: 0, topics })
   const request = { maxWaitMs: 0, minBytes: 0, sessionId: opened.sessionId, sessionEpoch, topics: [] }
@@ -576,5 +583,5 @@ async function scramAnswer(...changes: Partial<Record<'mechanism' | 'iterations'
   const bytes = Buffer.alloc(32)
   const upsertion = { name: 'a', mechanism: 1, iterations: 4096, salt: bytes, saltedPassword: bytes }
   const request = { deletions: [], upsertions: changes.map(change => ({ ...upsertion, ...change })) }
-  return errorIn((await testBroker().ask(apis.alterUserScramCredentials, 0, request)).results[0])
+  return errorIn((await (await testBroker()).ask(apis.alterUserScramCredentials, 0, request)).results[0])
 }

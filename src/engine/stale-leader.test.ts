@@ -92,7 +92,7 @@ test('the leader of the only replica keeps stating its ends without a majority',
 })
 
 test('a coordinator that cannot confirm its leadership returns no committed offsets', async () => {
-  const all = new TestCluster(3)
+  const all = await TestCluster.open(3)
   await createTopic(all.node(1), [1, 2, 3])
   const found = await all.node(1).ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: ['g'] })
   const { ask, storage } = all.node(found.coordinators[0]!.nodeId)

@@ -30,7 +30,7 @@ async function check(consume: (bootstrap: string, count: number) => Promise<read
   const servedByFollower = () => (partitionAt(2)?.traffic.bytesOut ?? 0) >= partition.traffic.bytesIn
   await cluster.writerOf('t', 0)
   for (let i = 0; i < history; i++) await append()
-  await eventually(timeoutMs, 'node 2 keeps up', () => partition.readReplicas?.(partition.highWatermark).length === 2)
+  await eventually(timeoutMs, 'node 2 keeps up', () => partition.readReplicas(partition.highWatermark).length === 2)
   const consuming = consume(cluster.brokers[0]!, history + 2)
   await eventually(timeoutMs, 'node 2 has served the history', servedByFollower)
   await append()

@@ -7,8 +7,8 @@ import { type Asker, batchOf, errorIn, testBroker } from '../testing/test-broker
 
 const authorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
-function world(configs: Record<string, string> = {}) {
-  const made = testBroker({ 'authorizer.class.name': authorizer, 'super.users': 'User:root', ...configs })
+async function world(configs: Record<string, string> = {}) {
+  const made = await testBroker({ 'authorizer.class.name': authorizer, 'super.users': 'User:root', ...configs })
   const change = async (acl: Partial<Acl>, removes = false) => {
     const { TOPIC } = resourceTypes
     const rule = {
@@ -31,9 +31,9 @@ function world(configs: Record<string, string> = {}) {
 }
 
 test('a change of the rules holds for the next request of every connection', async () => {
-  const { storage, change, names } = world()
-  storage.add('orders')
-  storage.add('other')
+  const { storage, change, names } = await world()
+  await storage.add('orders')
+  await storage.add('other')
   assert.deepEqual(await names(), [])
   await change({ operation: operations.WRITE })
   assert.deepEqual(await names(), ['orders'])
@@ -43,24 +43,24 @@ test('a change of the rules holds for the next request of every connection', asy
 })
 
 test('a rule may be for one address', async () => {
-  const { storage, change, names } = world()
-  storage.add('orders')
+  const { storage, change, names } = await world()
+  await storage.add('orders')
   await change({ host: '192.0.2.1' })
   assert.deepEqual(await names({ principal: 'User:a', clientHost: '/192.0.2.1' }), ['orders'])
   assert.deepEqual(await names({ principal: 'User:a', clientHost: '/192.0.2.2' }), [])
 })
 
 test('what no rule speaks of is open to everybody where that is configured', async () => {
-  const { storage, change, names } = world({ 'allow.everyone.if.no.acl.found': 'true' })
-  storage.add('orders')
-  storage.add('other')
+  const { storage, change, names } = await world({ 'allow.everyone.if.no.acl.found': 'true' })
+  await storage.add('orders')
+  await storage.add('other')
   await change({ principal: 'User:b' })
   assert.deepEqual(await names(), ['other'])
 })
 
 test('the first user makes rules hold', async () => {
-  const { storage, names } = world({ 'authorizer.class.name': '' })
-  storage.add('orders')
+  const { storage, names } = await world({ 'authorizer.class.name': '' })
+  await storage.add('orders')
   assert.deepEqual(await names(), ['orders'])
   const keys = { salt: Buffer.alloc(8), iterations: 4096, storedKey: Buffer.alloc(32), serverKey: Buffer.alloc(32) }
   const credentials = [{ user: 'first', mechanism: 1, ...keys }]
@@ -70,7 +70,7 @@ test('the first user makes rules hold', async () => {
 })
 
 test('whoever may write to some topic may do it without duplicates', async () => {
-  const { ask, change, from } = world()
+  const { ask, change, from } = await world()
   const request = { transactionalId: null, transactionTimeoutMs: 0 }
   const init = async () => errorIn(await ask(apis.initProducerId, 4, request, from))
   assert.equal(await init(), 'CLUSTER_AUTHORIZATION_FAILED')
@@ -81,8 +81,8 @@ test('whoever may write to some topic may do it without duplicates', async () =>
 })
 
 test('a transactional batch needs the transactional id besides the topic', async () => {
-  const { ask, storage, change, from } = world()
-  storage.add('orders')
+  const { ask, storage, change, from } = await world()
+  await storage.add('orders')
   await change({ operation: operations.WRITE })
   const records = batchOf(['x'], { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true })
   const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
@@ -92,7 +92,7 @@ test('a transactional batch needs the transactional id besides the topic', async
 })
 
 test('topics are made by who may on the cluster, or by who may under that name', async () => {
-  const { ask, change, from } = world()
+  const { ask, change, from } = await world()
   const make = async (name: string) => {
     const topics = [{ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }]
     return errorIn((await ask(apis.createTopics, 5, { topics, timeoutMs: 100 }, from)).topics[0])
@@ -106,7 +106,7 @@ test('topics are made by who may on the cluster, or by who may under that name',
 })
 
 test('the HTTP address is the only broker config that needs no ACL', async () => {
-  const { ask, storage, from } = world()
+  const { ask, storage, from } = await world()
   const describe = async (configurationKeys: string[] | null) => {
     const resources = [{ resourceType: 4, resourceName: String(storage.nodeId), configurationKeys }]
     const [result] = (await ask(apis.describeConfigs, 1, { resources }, from)).results

@@ -19,8 +19,8 @@ const transactionV3 = { v3AndBelowTransactionalId: 'x', v3AndBelowProducerId: 0,
 test('who may do nothing is told so by every API with a rule', async () => {
   const asked: AccessRule[] = []
   const denyAll: Access = { check: (_principal, rule) => asked.push(rule) < 0 }
-  const { ask, storage } = testBroker({}, denyAll)
-  const { id: topicId } = storage.add('secret')
+  const { ask, storage } = await testBroker({}, denyAll)
+  const { id: topicId } = await storage.add('secret')
   const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }
   const partitionData = [{ index: 0, records: batchOf(['x']) }]
   const topics = [{ name: 'secret', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }]
@@ -184,8 +184,8 @@ test('who may do nothing is told so by every API with a rule', async () => {
 
 test('who may do nothing is told so by every command of the text protocol with a rule', async () => {
   const denyAll: Access = { check: () => false }
-  const { broker, storage, clock } = testBroker({}, denyAll)
-  storage.add('secret')
+  const { broker, storage, clock } = await testBroker({}, denyAll)
+  await storage.add('secret')
   const raft = () => ({}) as never
   const parts = { clock, nodeId: storage.nodeId, clusterId: storage.clusterId, raft, address: () => '' }
   const door = new TextDoor({ door: broker.ownDoor('User:cursors'), ...parts })

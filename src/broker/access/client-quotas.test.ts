@@ -12,8 +12,8 @@ type Entity = Partial<Record<'user' | 'client-id' | 'ip', string | null>>
 
 const window = { samples: 11, sampleMs: 1000 }
 
-function world() {
-  const made = testBroker()
+async function world() {
+  const made = await testBroker()
   const { ask, storage, clock, broker } = made
   const set = async (entity: Entity, value: number | null, key = 'producer_byte_rate') => {
     const named = Object.entries(entity).map(([entityType, entityName]) => ({ entityType, entityName }))
@@ -38,7 +38,7 @@ function world() {
 }
 
 test('quotas are set, listed by filters and removed', async () => {
-  const { set, describe } = world()
+  const { set, describe } = await world()
   assert.equal(await set({ user: 'a', 'client-id': 'c' }, 1), 'NONE')
   assert.equal(await set({ user: 'a' }, 2), 'NONE')
   assert.equal(await set({ 'client-id': null }, 3), 'NONE')
@@ -56,7 +56,7 @@ test('quotas are set, listed by filters and removed', async () => {
 })
 
 test('a quota that makes no sense, or that nobody would keep to, is refused', async () => {
-  const { set } = world()
+  const { set } = await world()
   assert.equal(await set({}, 1), 'INVALID_REQUEST')
   assert.equal(await set({ user: 'a' }, 0), 'INVALID_REQUEST')
   assert.equal(await set({ user: 'a' }, 1.5), 'INVALID_REQUEST')
@@ -71,7 +71,7 @@ test('a quota that makes no sense, or that nobody would keep to, is refused', as
 })
 
 test('the nearest quota holds, and each client has a default for itself', async () => {
-  const { set, charge } = world()
+  const { set, charge } = await world()
   await set({ user: null }, 100)
   await set({ user: 'a' }, 1_000)
   await set({ user: 'a', 'client-id': 'quick' }, 1_000_000)
@@ -81,7 +81,7 @@ test('the nearest quota holds, and each client has a default for itself', async 
 })
 
 test('who is quiet as long as he is told may go on', async () => {
-  const { set, charge, clock } = world()
+  const { set, charge, clock } = await world()
   await set({ user: 'a' }, 100)
   assert.equal(charge('a', '', 2_000), 10_000)
   await clock.run(11_000)
@@ -89,8 +89,8 @@ test('who is quiet as long as he is told may go on', async () => {
 })
 
 test('a producer above its quota is answered, told so, and to be left unread', async () => {
-  const { ask, broker, storage, set } = world()
-  storage.add('orders')
+  const { ask, broker, storage, set } = await world()
+  await storage.add('orders')
   const produce = async (acks: number) => {
     const topicData = [{ name: 'orders', partitionData: [{ index: 0, records: batchOf(['x'.repeat(2_000)]) }] }]
     const request = { transactionalId: null, acks, timeoutMs: 100, topicData }
@@ -110,8 +110,8 @@ test('a producer above its quota is answered, told so, and to be left unread', a
 })
 
 test('by the text protocol, who used more waits before his next command', async () => {
-  const { broker, storage, clock, set } = world()
-  storage.add('orders')
+  const { broker, storage, clock, set } = await world()
+  await storage.add('orders')
   await set({ user: 'a' }, 100)
   const parts = {
     clock,
@@ -136,7 +136,7 @@ test('by the text protocol, who used more waits before his next command', async 
 })
 
 test('who changes more partitions than his quota is refused, or kept quiet where he knows no such error', async () => {
-  const { ask, clock, set } = world()
+  const { ask, clock, set } = await world()
   await set({ user: 'ANONYMOUS' }, 1, 'controller_mutation_rate')
   const create = async (name: string, version: number, partitions = 10) => {
     const topic = { name, numPartitions: partitions, replicationFactor: -1, assignments: [], configs: [] }
@@ -165,7 +165,7 @@ test('who changes more partitions than his quota is refused, or kept quiet where
 })
 
 test('an address opens as many connections as its quota lets it; the others do not count', async () => {
-  const { set, quotas, clock } = world()
+  const { set, quotas, clock } = await world()
   await set({ ip: null }, 1, 'connection_creation_rate')
   await set({ ip: '192.0.2.9' }, 100, 'connection_creation_rate')
   const open = (address: string, count: number) =>
@@ -177,7 +177,7 @@ test('an address opens as many connections as its quota lets it; the others do n
 })
 
 test('who has used up his quota by one door waits at the others for what they charge', async () => {
-  const { set, ask, broker, clock } = world()
+  const { set, ask, broker, clock } = await world()
   await ask(apis.createTopics, 7, {
     topics: [{ name: 't', numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }],
     timeoutMs: 1_000,
@@ -207,8 +207,8 @@ test('who has used up his quota by one door waits at the others for what they ch
 })
 
 test('a quota for the alias of a certificate applies, and comes before the default', async () => {
-  const { set, ask, broker, storage } = world()
-  storage.add('t')
+  const { set, ask, broker, storage } = await world()
+  await storage.add('t')
   await set({ user: null }, 1e9)
   await set({ user: 'emailAddress=a@b' }, 1)
   const throttleOf = async (alias?: string) => {
@@ -223,8 +223,8 @@ test('a quota for the alias of a certificate applies, and comes before the defau
 })
 
 test('a take from a queue counts for the consumer quota of its caller, and an empty one does not', async () => {
-  const { set, storage, broker } = world()
-  storage.add('jobs')
+  const { set, storage, broker } = await world()
+  await storage.add('jobs')
   await set({ user: 'ada' }, 1_000, 'consumer_byte_rate')
   const door = broker.door('User:ada')
   const take = async () => {

@@ -52,7 +52,7 @@ describe('dynamic broker configs of one node', () => {
   })
 
   it('are replaced as a whole by AlterConfigs, in the scope that it names', async () => {
-    const kafka = testBroker()
+    const kafka = await testBroker()
     await alterConfigs(kafka, 'cluster', { 'log.roll.ms': '5000' })
     await alterConfigs(kafka, 1, { 'log.roll.ms': '6000' })
     const resources = [{ resourceType: 4, resourceName: '', configs: [{ name: 'background.threads', value: ' 7 ' }] }]
@@ -67,7 +67,7 @@ describe('dynamic broker configs of one node', () => {
   })
 
   it('append to the list that they inherit', async () => {
-    const kafka = testBroker()
+    const kafka = await testBroker()
     const resources = [
       {
         resourceType: 4,
@@ -89,7 +89,7 @@ describe('dynamic broker configs of one node', () => {
   })
 
   it('are refused as Kafka refuses them, as a whole, with advice and without the value', async () => {
-    const kafka = testBroker()
+    const kafka = await testBroker()
     const refusals = [
       [
         'cluster',
@@ -116,7 +116,7 @@ describe('dynamic broker configs of one node', () => {
   })
 
   it('advise --set only for a config that a start accepts', async () => {
-    const kafka = testBroker()
+    const kafka = await testBroker()
     let advised = 0
     for (const [name, shown] of Object.entries(await describeConfigs(kafka, 1))) {
       const value = shown.slice(0, shown.indexOf(' from '))
@@ -131,7 +131,7 @@ describe('dynamic broker configs of one node', () => {
   })
 
   it('are refused where they would conflict with the configs of a topic', async () => {
-    const kafka = testBroker()
+    const kafka = await testBroker()
     await kafka.storage.createTopic({
       ...topicSpec,
       configs: new Map([

@@ -206,11 +206,11 @@ async function changeTopic<A extends AskedChange>(
     const keptBy = topic.internal ? brokersNeed(topic.configs, changed) : null
     if (keptBy !== null) return { refusal: keptBy }
     const becomesStored = changed.get('tidelog.flush') === 'store' && topic.settings.flush !== 'store'
-    const unfit = becomesStored ? ((await storage.whyNotStored?.()) ?? null) : null
+    const unfit = becomesStored ? await storage.whyNotStored() : null
     if (unfit !== null) return { refusal: { error: 'INVALID_CONFIG', message: notStoredText(unfit) } }
     if (validateOnly || areEqual(topic.configs, changed)) return { refusal: null }
     const leavesStore = topic.settings.isTiered && !settings.isTiered && settings.flush !== 'store'
-    const tooEarly = leavesStore ? ((await storage.whyNoTopicLeavesStore?.()) ?? null) : null
+    const tooEarly = leavesStore ? await storage.whyNoTopicLeavesStore() : null
     if (tooEarly !== null) {
       const message = `Tiered storage can be disabled for a topic only after all nodes are upgraded: ${tooEarly}.`
       return { refusal: { error: 'INVALID_CONFIG', message } }

@@ -51,7 +51,7 @@ describe('group configs', () => {
   })
 
   it('are refused as a whole, with the reason', async () => {
-    const kafka = testBroker({ 'group.share.min.session.timeout.ms': '1' })
+    const kafka = await testBroker({ 'group.share.min.session.timeout.ms': '1' })
     const refusals = [
       ['share.delivery.count.limi', '3', /did you mean share.delivery.count.limit/],
       [limit, '1001', /at most 1000 \(the broker's group.share.max.delivery.count.limit\)/],
@@ -77,7 +77,7 @@ describe('group configs', () => {
   })
 
   it('are typed, keep what an operator set against a default, and are capped to the bounds of the moment', async () => {
-    const parts = { storage: testBroker().storage, configs }
+    const parts = { storage: (await testBroker()).storage, configs }
     assert.equal(await setGroupConfigs(parts, 'g', { 'share.auto.offset.reset': 'by_duration:P1DT1.5S' }), null)
     const values = { [limit]: 50, 'errors.deadletterqueue.topic.name': 'dlq.t' }
     assert.equal(await setGroupConfigs(parts, 'g', values, { 'share.auto.offset.reset': 'earliest' }), null)
@@ -94,7 +94,7 @@ describe('group configs', () => {
   })
 
   it('exist for a bounded number of groups, also when the last ones come at once', async () => {
-    const parts = { storage: testBroker().storage, configs }
+    const parts = { storage: (await testBroker()).storage, configs }
     const stored = parts.storage.brokerConfigs.parts.metadata()!.groupConfigs
     for (let index = 1; index < configuredGroupsMax; index++)
       stored.put(`g${index}`, { version: 1, configs: new Map([[limit, '2']]) })
@@ -105,7 +105,7 @@ describe('group configs', () => {
   })
 
   it('wait for the last node to be upgraded', async () => {
-    const kafka = testBroker()
+    const kafka = await testBroker()
     const metadata = kafka.storage.brokerConfigs.parts.metadata()!
     const boot = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId }
     const register = (incarnation: number, featureLevel: number) => {
@@ -121,12 +121,13 @@ describe('group configs', () => {
       return kafka.storage.brokerConfigs.parts.propose(command)
     }
     assert.ok((await register(1, diskless)).ok)
+    const { applied } = metadata
     await assert.rejects(
       alterConfigs(kafka, g, { [limit]: '3' }),
       /INVALID_REQUEST: .*node 2 runs an earlier release.*Finish the upgrade/,
     )
     assert.equal((await groupConfigsOf(kafka.storage).requireLevel())?.error, 'UNSUPPORTED_VERSION')
-    assert.equal(metadata.applied, 1)
+    assert.equal(metadata.applied, applied)
     assert.ok((await register(2, queues)).ok)
     assert.equal(await groupConfigsOf(kafka.storage).requireLevel(), null)
     assert.equal(metadata.featureLevel, queues)

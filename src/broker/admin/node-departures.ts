@@ -20,9 +20,7 @@ export async function changeNode(context: RequestContext, request: DepartureRequ
   if (!access.check(context.principal, rule, clusterResource)) {
     return { error: rule.refusal, message: 'this needs the ALTER operation on the cluster', isChanged: false }
   }
-  const departures = storage.health?.departures
-  if (departures === undefined)
-    return { error: 'BROKER_ID_NOT_REGISTERED', message: 'there is no cluster', isChanged: false }
+  const { departures } = storage.health
   const result = await departures.change(request)
   const state = departures.stateOf(request.nodeId)
   if (result.isChanged && state !== 'unknown') tell(context, { event: events[state], broker: request.nodeId })

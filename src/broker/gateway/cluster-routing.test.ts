@@ -8,7 +8,7 @@ import { passing, TestCluster } from '../testing/test-cluster.ts'
 import { TextDoor } from '../text/text-service.ts'
 
 async function scene(nodes = 3) {
-  const all = new TestCluster(nodes, { 'offsets.topic.num.partitions': '3' })
+  const all = await TestCluster.open(nodes, { 'offsets.topic.num.partitions': '3' })
   const spec = { name: 't', partitions: 1, replicationFactor: nodes, configs: new Map() }
   await all.node(1).storage.createTopic(spec)
   const door = (id: number) => all.node(id).broker.door('User:me')
@@ -197,7 +197,7 @@ test('REGISTER makes topics whose writers take turns, unless the broker says oth
     [3, set, {}],
     [1, {}, {}],
   ] as const) {
-    const all = new TestCluster(nodes, given)
+    const all = await TestCluster.open(nodes, given)
     const made = await passing(all, all.node(1).broker.door('User:me').registerTopic('logs'))
     const withDelays = { ...expected, 'tidelog.share.delay.enable': 'true' }
     assert.deepEqual(made.error === 'NONE' && Object.fromEntries(made.topic.configs), withDelays)

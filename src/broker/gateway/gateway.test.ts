@@ -14,7 +14,7 @@ const text = (value: string) => ({ value: Buffer.from(value) })
 const at = (n: number) => offset(n)
 
 test('what a door appends, clients of Kafka read, and the other way round', async () => {
-  const { broker, ask } = testBroker()
+  const { broker, ask } = await testBroker()
   const door = broker.door('User:a')
   const made = await door.createTopic('t', { partitions: 2, configs: { 'retention.ms': '1000' } })
   assert.ok(made.error === 'NONE')
@@ -45,7 +45,7 @@ test('what a door appends, clients of Kafka read, and the other way round', asyn
 })
 
 test('records without a key take turns, records with one stay together', async () => {
-  const { broker } = testBroker()
+  const { broker } = await testBroker()
   const door = broker.door('User:a')
   await door.createTopic('t', { partitions: 3 })
   const partitions = []
@@ -60,7 +60,7 @@ test('records without a key take turns, records with one stay together', async (
 })
 
 test('a read waits for what the object store has not given yet, and not for ever', async () => {
-  const { broker, clock, storage } = testBroker()
+  const { broker, clock, storage } = await testBroker()
   const door = broker.door('User:a')
   await door.createTopic('t')
   await door.produce('t', 0, [text('old')])
@@ -77,7 +77,7 @@ test('a read waits for what the object store has not given yet, and not for ever
 })
 
 test('a read waits for what comes', async () => {
-  const { broker, clock } = testBroker()
+  const { broker, clock } = await testBroker()
   const door = broker.door('User:a')
   await door.createTopic('t')
   const reading = door.read({ topic: 't', partition: 0, from: at(0), waitMs: 1000 })
@@ -114,7 +114,7 @@ test('offsets by time, and those that groups commit', async () => {
 })
 
 test('every refusal has a name and a sentence', async () => {
-  const { broker, ask } = testBroker({ 'message.max.bytes': '1000', 'delete.topic.enable': 'false' })
+  const { broker, ask } = await testBroker({ 'message.max.bytes': '1000', 'delete.topic.enable': 'false' })
   const door = broker.door('User:a')
   await door.createTopic('t')
   const refusals = await Promise.all([
@@ -156,7 +156,7 @@ test('every refusal has a name and a sentence', async () => {
 })
 
 test('what a principal may not do, no door does', async () => {
-  const { broker } = testBroker({}, { check: () => false })
+  const { broker } = await testBroker({}, { check: () => false })
   const door = broker.door('User:nobody')
   const refusals = await Promise.all([
     door.createTopic('t'),
@@ -177,7 +177,7 @@ test('what a principal may not do, no door does', async () => {
 })
 
 test('records that nobody can read are told of, with the way past them', async () => {
-  const { broker, storage, ask } = testBroker()
+  const { broker, storage, ask } = await testBroker()
   const door = broker.door('User:a')
   await door.createTopic('t')
   const bad = buildBatch([{ value: 'x' }, { value: 'y' }], {
@@ -202,7 +202,7 @@ test('records that nobody can read are told of, with the way past them', async (
 })
 
 test('a fault is an answer, a broken invariant is not', async () => {
-  const { broker, storage, faults } = testBroker()
+  const { broker, storage, faults } = await testBroker()
   const door = broker.door('User:a')
   assert.ok(door instanceof Door)
   await door.createTopic('t')

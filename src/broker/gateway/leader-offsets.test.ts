@@ -5,7 +5,7 @@ import { offset } from '../../base/ids.ts'
 import { passing, TestCluster } from '../testing/test-cluster.ts'
 
 async function scene() {
-  const all = new TestCluster(3, { 'offsets.topic.num.partitions': '3' })
+  const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': '3' })
   const spec = { name: 't', partitions: 3, replicationFactor: 3, configs: new Map() }
   await all.node(1).storage.createTopic(spec)
   const door = all.node(1).broker.door('User:me')

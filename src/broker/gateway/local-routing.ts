@@ -8,7 +8,6 @@ import { appendBatch, rulesOf, timedOutAppend } from '../records/append.ts'
 import { type Found, readInOrder, upToStable, wantedFrom } from '../records/fetch-read.ts'
 import type { BrokerParts } from '../request/context.ts'
 import type { PartitionView } from './leader-offsets.ts'
-import { offsetNear } from './near-offsets.ts'
 import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
 
 export type LocalRoutingParts = Pick<BrokerParts, 'storage' | 'clock' | 'groups' | 'fetchWaits'>
@@ -68,7 +67,7 @@ export class LocalRouting implements Routing {
   }
 
   async offsetNear(_topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset> {
-    return { error: 'NONE', offset: await offsetNear(partition, nearMs) }
+    return { error: 'NONE', offset: await partition.offsetNearTime(nearMs) }
   }
 
   async views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {

@@ -1,6 +1,6 @@
 /** The request by which a node asks a partition's leader for `offsetNearTime`. Kafka's ListOffsets has only the exact lookup. */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { Storage } from '../../engine/api/storage.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { int16, int32, int64, message, uuid } from '../../wire/messages/schema.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -26,13 +26,8 @@ export function nearOffsetHandler(storage: Storage): Handler {
       if (partition?.leader !== storage.nodeId || !partition.isReady) {
         return { errorCode: kafkaErrors.NOT_LEADER_OR_FOLLOWER, offset: -1 }
       }
-      return { errorCode: kafkaErrors.NONE, offset: (await offsetNear(partition, timestampMs)) ?? -1 }
+      return { errorCode: kafkaErrors.NONE, offset: (await partition.offsetNearTime(timestampMs)) ?? -1 }
     },
     failed: () => ({ errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR, offset: -1 }),
   })
-}
-
-export async function offsetNear(partition: PartitionStore, timestampMs: number) {
-  if (partition.offsetNearTime !== undefined) return partition.offsetNearTime(timestampMs)
-  return (await partition.findByTime(timestampMs))?.offset ?? null
 }

@@ -9,10 +9,10 @@ import { batchOf, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 /** Topics `t` and `u` with a record a second, three each, and a group `g` that has read one of each. */
 async function behind(access?: Access): Promise<TestBroker> {
-  const broker = testBroker({}, access)
+  const broker = await testBroker({}, access)
   const startMs = broker.clock.nowMs()
   for (const name of ['u', 't']) {
-    broker.storage.add(name, 1)
+    await broker.storage.add(name, 1)
     for (let i = 0; i < 3; i++) {
       const records = batchOf([`${i}`], { baseTimestamp: startMs + i * 1_000 })
       const topicData = [{ name, partitionData: [{ index: 0, records }] }]
@@ -21,7 +21,7 @@ async function behind(access?: Access): Promise<TestBroker> {
   }
   const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: 'm' }]
   const topics = ['u', 't', 'gone'].map(name => ({ name, partitions }))
-  broker.storage.add('gone', 1)
+  await broker.storage.add('gone', 1)
   const request = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', topics }
   await answerTo(broker, broker.ask(apis.offsetCommit, 8, request))
   return broker
@@ -74,7 +74,7 @@ describe('an overview', () => {
     const { offsets, leftOut } = await look(broker, bounds(10, 2))
     assert.deepEqual([offsets.map(({ topic }) => topic), leftOut], [['gone', 't'], 1])
     await broker.storage.deleteTopic(broker.storage.topicByName('gone')!.id)
-    broker.storage.add('gone', 1)
+    await broker.storage.add('gone', 1)
     assert.deepEqual(
       (await look(broker)).offsets.map(({ topic }) => topic),
       ['t', 'u'],
@@ -94,8 +94,10 @@ describe('an overview', () => {
     const broker = await behind()
     const partition = broker.storage.topicByName('t')!.partitions[0]!
     const producer = { producerId: 5, producerEpoch: 0, coordinatorEpoch: 0 }
+    let sequence = 0
     const write = async (transactional: boolean) => {
-      const bytes = batchOf(['x'], { baseTimestamp: broker.clock.nowMs(), ...producer, baseSequence: 0, transactional })
+      const baseSequence = sequence++
+      const bytes = batchOf(['x'], { baseTimestamp: broker.clock.nowMs(), ...producer, baseSequence, transactional })
       await partition.append({ header: readBatchHeaderOfRope(bytes)!, bytes }, -1)
     }
     const lagAfterAnHour = async (lookUps = 10) => {

@@ -18,8 +18,8 @@ const anyRule = {
   ...{ hostFilter: null, operation: 1, permissionType: 1 },
 }
 
-function world() {
-  const { ask, storage } = testBroker({ ...authorizer, 'super.users': 'User:admin' })
+async function world() {
+  const { ask, storage } = await testBroker({ ...authorizer, 'super.users': 'User:admin' })
   const create = async (...creations: (typeof rule & { resourcePatternType?: number })[]) =>
     (await ask(apis.createAcls, 3, { creations }, admin)).results
   const describe = async (filter: Partial<Record<keyof typeof anyRule, unknown>>) => {
@@ -30,7 +30,7 @@ function world() {
 }
 
 test('rules are written, found by filters and deleted by them', async () => {
-  const { ask, create, describe } = world()
+  const { ask, create, describe } = await world()
   const rules = [
     rule,
     { ...rule, principal: 'User:b' },
@@ -64,7 +64,7 @@ test('rules are written, found by filters and deleted by them', async () => {
 })
 
 test('a rule that makes no sense is refused by itself', async () => {
-  const { create, describe } = world()
+  const { create, describe } = await world()
   const wrong = [
     { resourceType: 9 },
     { resourceName: '' },
@@ -81,7 +81,7 @@ test('a rule that makes no sense is refused by itself', async () => {
 })
 
 test('who may not alter the cluster writes no rules', async () => {
-  const { ask } = world()
+  const { ask } = await world()
   const { results } = await ask(apis.createAcls, 3, { creations: [rule] })
   assert.deepEqual(results.map(errorIn), ['CLUSTER_AUTHORIZATION_FAILED'])
 })

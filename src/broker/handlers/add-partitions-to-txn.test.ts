@@ -7,8 +7,8 @@ import { errorIn, testBroker } from '../testing/test-broker.ts'
 import { TransactionClient } from '../testing/transaction-client.ts'
 
 async function producer(topics: Readonly<Record<string, number>> = { t: 3 }) {
-  const broker = testBroker()
-  for (const [name, partitions] of Object.entries(topics)) broker.storage.add(name, partitions)
+  const broker = await testBroker()
+  for (const [name, partitions] of Object.entries(topics)) await broker.storage.add(name, partitions)
   const client = new TransactionClient(broker)
   return { broker, client, identity: await client.init() }
 }

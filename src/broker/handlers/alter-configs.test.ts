@@ -20,7 +20,7 @@ interface Resource<C> {
 
 /** A broker with one topic, and short ways to change its configs. */
 async function withTopic(overrides: Record<string, string> = {}, set: Record<string, string> = {}) {
-  const kafka = testBroker(set)
+  const kafka = await testBroker(set)
   const configs = new Map(Object.entries(overrides))
   await kafka.storage.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs })
   return { kafka, overrides: () => Object.fromEntries(kafka.storage.topicByName('t')!.configs) }
@@ -112,7 +112,7 @@ test('pitfall 27: APPEND and SUBTRACT change lists, from the default where there
 })
 
 test('what brokers need of their own topic stays: without it what groups committed would be lost', async () => {
-  const kafka = testBroker()
+  const kafka = await testBroker()
   const name = '__consumer_offsets'
   const made = { 'cleanup.policy': 'compact', 'compression.type': 'producer' }
   const configs = new Map(Object.entries(made))
@@ -176,8 +176,8 @@ test('a resource is changed as a whole or not at all, and what is wrong is said 
 })
 
 test('what contradicts itself is refused and the rest of the request is served', async () => {
-  const kafka = testBroker()
-  for (const name of ['a', 'b', 'twice', 'good']) kafka.storage.add(name)
+  const kafka = await testBroker()
+  for (const name of ['a', 'b', 'twice', 'good']) await kafka.storage.add(name)
   const set = (value: string): Change => ['retention.ms', 'set', value]
   const answers = await change(kafka, [
     { name: 'a', configs: [set('1'), set('2')] },
@@ -294,8 +294,8 @@ test('a topic that others keep changing, that is lost, or whose storage does not
 
 test('who may not is told so for each kind of resource', async () => {
   const asked: AccessRule[] = []
-  const kafka = testBroker({}, { check: (_principal, rule) => asked.push(rule) < 0 })
-  kafka.storage.add('t')
+  const kafka = await testBroker({}, { check: (_principal, rule) => asked.push(rule) < 0 })
+  await kafka.storage.add('t')
   const resources = [topic, broker, logger, metrics, group].map(type => ({ type, name: 't' }))
   const expected = [
     'TOPIC_AUTHORIZATION_FAILED',

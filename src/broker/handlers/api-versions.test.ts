@@ -84,7 +84,7 @@ const rangesOfKafka: readonly (readonly [number, readonly [number, number]])[] =
 
 for (const version of versionsOf(api.request)) {
   test(`ApiVersions ${version} tells exactly what is served`, async () => {
-    const answer = await testBroker().ask(api, version, named)
+    const answer = await (await testBroker()).ask(api, version, named)
     assert.equal(errorIn(answer), 'NONE')
     const ranges = Object.fromEntries(answer.apiKeys.map(row => [row.apiKey, [row.minVersion, row.maxVersion]]))
     assert.deepEqual(ranges, Object.fromEntries(rangesOfKafka))
@@ -102,7 +102,7 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('Q1 Produce is advertised from version 0, though 0 to 2 are refused', async () => {
-  const answer = await testBroker().ask(api, 0, {})
+  const answer = await (await testBroker()).ask(api, 0, {})
   assert.deepEqual(
     answer.apiKeys.find(row => row.apiKey === apis.produce.key),
     { apiKey: 0, minVersion: 0, maxVersion: 13 },
@@ -110,7 +110,7 @@ test('Q1 Produce is advertised from version 0, though 0 to 2 are refused', async
 })
 
 test('Q2 every exact version by which old librdkafka knows a feature is in its range', async () => {
-  const answer = await testBroker().ask(api, 0, {})
+  const answer = await (await testBroker()).ask(api, 0, {})
   const needed = [
     [apis.produce, [3, 7]],
     [apis.fetch, [4, 10]],
@@ -131,7 +131,7 @@ for (const version of [5, 6, 32767, -1]) {
     // Header of version 0 only; what follows is rubbish, which must not be read.
     const frame = Buffer.from([0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff, 0xff, 0xff, 0xff])
     frame.writeInt16BE(version, 2)
-    const answer = await testBroker().broker.handle(ropeOf(frame), testConnection)
+    const answer = await (await testBroker()).broker.handle(ropeOf(frame), testConnection)
     assert.ok(answer)
     const { body, correlationId } = decodeResponse(api, 0, sliceRope(answer, 4, answer.length))
     assert.equal(correlationId, 9)
@@ -141,7 +141,7 @@ for (const version of [5, 6, 32767, -1]) {
 }
 
 test('Q3 the response header has no tagged fields in any version', async () => {
-  const { broker } = testBroker()
+  const { broker } = await testBroker()
   for (const [version, frame] of [
     [2, Buffer.from([0, 18, 0, 2, 0, 0, 0, 9, 0xff, 0xff])],
     [3, Buffer.from([0, 18, 0, 3, 0, 0, 0, 9, 0xff, 0xff, 0, 2, 0x61, 2, 0x61, 0])],
@@ -154,7 +154,7 @@ test('Q3 the response header has no tagged fields in any version', async () => {
 })
 
 test('Q4 from version 3 on a client must give its software a proper name and version', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   const error = async (clientSoftwareName: string, clientSoftwareVersion: string, version = 3) =>
     errorIn(await ask(api, version, { clientSoftwareName, clientSoftwareVersion }))
   assert.equal(await error('librdkafka', 'v2.3.0-RC1'), 'NONE')

@@ -28,9 +28,9 @@ type Fields = Partial<Draft<typeof api.request>>
 const quick = { 'offsets.topic.num.partitions': '1', 'group.consumer.assignment.interval.ms': '0' }
 const joining = { memberEpoch: 0, rebalanceTimeoutMs: 10_000, subscribedTopicNames: ['t'], topicPartitions: [] }
 
-function scene(set: Record<string, string> = {}, access?: Access) {
-  const broker = testBroker({ ...quick, ...set }, access)
-  broker.storage.add('t', 4)
+async function scene(set: Record<string, string> = {}, access?: Access) {
+  const broker = await testBroker({ ...quick, ...set }, access)
+  await broker.storage.add('t', 4)
   return broker
 }
 
@@ -93,7 +93,7 @@ async function listed(host: GroupHost, filters = {}) {
 
 describe('members', () => {
   test('the first gets everything at once; the second waits at 200 ms until the first has given up half', async () => {
-    const broker = scene()
+    const broker = await scene()
     const a = await joined(broker, 'a')
     assert.deepEqual([a.epoch, a.partitions, a.intervalMs], [2, [0, 1, 2, 3], 5000])
     assert.equal((await send(broker, { memberId: 'a', memberEpoch: 2 })).assignment, null)
@@ -119,12 +119,12 @@ describe('members', () => {
   })
 
   test('version 0 is given its id', async () => {
-    const { memberId, memberEpoch } = await send(scene(), { ...joining, memberId: '' }, 0)
+    const { memberId, memberEpoch } = await send(await scene(), { ...joining, memberId: '' }, 0)
     assert.deepEqual([memberId?.length, memberEpoch], [36, 2])
   })
 
   test('one that does not revoke in time, or is silent for a session, is removed', async () => {
-    const broker = scene()
+    const broker = await scene()
     const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b')]
     await send(broker, { memberId: 'a', memberEpoch: a.epoch })
     await broker.clock.run(10_200)
@@ -134,7 +134,7 @@ describe('members', () => {
   })
 
   test('the previous epoch is accepted only from a member that owns nothing but its own', async () => {
-    const broker = scene()
+    const broker = await scene()
     const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b')]
     await settle(a, b)
     assert.equal(await a.beat({ memberEpoch: 2, topicPartitions: b.assigned }), 'FENCED_MEMBER_EPOCH')
@@ -144,7 +144,7 @@ describe('members', () => {
   })
 
   test('a static member that restarts keeps its partitions without a rebalance, also in a full group', async () => {
-    const broker = scene({ 'group.consumer.max.size': '2' })
+    const broker = await scene({ 'group.consumer.max.size': '2' })
     const [a, b] = [await joined(broker, 'a', { instanceId: 'i' }), await joined(broker, 'b')]
     const before = await settle(a, b)
     assert.equal(await new Member(broker, 'c').beat(), 'GROUP_MAX_SIZE_REACHED')
@@ -156,7 +156,7 @@ describe('members', () => {
   })
 
   test('an operator removes a static member with LeaveGroup, and a reset of the broker removes all', async () => {
-    const broker = scene()
+    const broker = await scene()
     const [a, b] = [await joined(broker, 'a', { instanceId: 'i' }), await joined(broker, 'b')]
     const members = ['i', 'other'].map(groupInstanceId => ({ memberId: '', groupInstanceId }))
     const left = await answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members }))
@@ -167,7 +167,7 @@ describe('members', () => {
   })
 
   test('choose the assignor, and the group config sets their interval', async () => {
-    const broker = scene()
+    const broker = await scene()
     await setGroupConfigs({ storage: broker.storage, configs: brokerConfigs(quick) }, 'g', {
       'consumer.heartbeat.interval.ms': 7000,
     })
@@ -180,20 +180,20 @@ describe('members', () => {
   })
 
   test('follow a topic that comes, grows and is made again', async () => {
-    const broker = scene()
+    const broker = await scene()
     const a = await joined(broker, 'a', { subscribedTopicNames: ['u'] })
-    const { id } = broker.storage.add('u', 1)
+    const { id } = await broker.storage.add('u', 1)
     assert.deepEqual(await settle(a), [[0]])
     await broker.storage.createPartitions(id, 2)
     assert.deepEqual(await settle(a), [[0, 1]])
     await broker.storage.deleteTopic(id)
-    const next = broker.storage.add('u', 2)
+    const next = await broker.storage.add('u', 2)
     await settle(a)
     assert.deepEqual(a.assigned, [{ topicId: next.id, partitions: [0, 1] }])
   })
 
   test('go on at another coordinator with their epochs and partitions', async () => {
-    const all = new TestCluster(3, quick)
+    const all = await TestCluster.open(3, quick)
     await all.node(1).storage.createTopic({ name: 't', partitions: 4, replicationFactor: 3, configs: new Map() })
     const find = all.node(1).ask(apis.findCoordinator, 6, { keyType: 0, coordinatorKeys: ['g'] })
     const first = (await answerTo(all.node(1), find)).coordinators[0]!.nodeId
@@ -212,8 +212,11 @@ describe('members', () => {
 describe('rights and bad input', () => {
   test('a pattern matches whole names that the member may describe', async () => {
     const hidden = new Set(['t-secret'])
-    const broker = scene({}, { check: (_principal, { resource }, name) => resource !== 'topic' || !hidden.has(name) })
-    for (const name of ['t-1', 't-secret', 'not-1']) broker.storage.add(name)
+    const broker = await scene(
+      {},
+      { check: (_principal, { resource }, name) => resource !== 'topic' || !hidden.has(name) },
+    )
+    for (const name of ['t-1', 't-secret', 'not-1']) await broker.storage.add(name)
     const topics = async () => (await groupOf(broker)).members[0]?.assignment.topicPartitions.map(one => one.topicName)
     const a = await joined(broker, 'a', { subscribedTopicNames: null, subscribedTopicRegex: 't-.*' })
     assert.deepEqual(await topics(), ['t-1'])
@@ -226,7 +229,7 @@ describe('rights and bad input', () => {
   })
 
   test('a refused heartbeat makes no group', async () => {
-    const broker = scene()
+    const broker = await scene()
     const names = Array.from({ length: 3000 }, (_, i) => String(i).padEnd(200, 'x'))
     const refusals: [Fields, string][] = [
       [{ groupId: '' }, 'INVALID_REQUEST'],
@@ -251,7 +254,7 @@ describe('rights and bad input', () => {
 
 describe('offsets', () => {
   test('are judged by the epoch in which each partition was assigned', async () => {
-    const broker = scene()
+    const broker = await scene()
     const [a, b] = [await joined(broker, 'a', { serverAssignor: 'range' }), await joined(broker, 'b')]
     const old = a.committer
     await settle(a, b)
@@ -284,7 +287,7 @@ describe('offsets', () => {
   })
 
   test('stay while an empty group changes its kind, also over restarts; a group whose members cannot be taken over does not change', async () => {
-    let broker = scene()
+    let broker = await scene()
     const [classic] = await stableGroup(broker)
     await commit(broker, [7], { memberId: classic!.memberId, generationIdOrMemberEpoch: classic!.generationId })
     const refused = await send(broker, joining)
@@ -305,8 +308,8 @@ describe('offsets', () => {
   })
 
   test('of subscribed topics cannot be deleted, and the group only when it is empty', async () => {
-    const broker = scene()
-    broker.storage.add('u')
+    const broker = await scene()
+    await broker.storage.add('u')
     const a = await joined(broker, 'a')
     await commit(broker, [7], a.committer)
     const topics = ['t', 'u'].map(name => ({ name, partitions: [{ partitionIndex: 0 }] }))
@@ -322,7 +325,7 @@ describe('offsets', () => {
   })
 
   test('expire with the group, counting from when its last member left', async () => {
-    const broker = scene({ 'offsets.retention.minutes': '1', 'offsets.retention.check.interval.ms': '5000' })
+    const broker = await scene({ 'offsets.retention.minutes': '1', 'offsets.retention.check.interval.ms': '5000' })
     const a = await joined(broker, 'a')
     await commit(broker, [7], a.committer)
     for (let i = 0; i < 3; i++) {

@@ -34,7 +34,7 @@ async function overrides(kafka: TestBroker): Promise<Record<string, string | nul
 }
 
 test('a topic is made with them, and shows them as they were given', async () => {
-  const kafka = testBroker()
+  const kafka = await testBroker()
   assert.equal(errorIn(await create(kafka, true)), 'NONE')
   assert.equal(kafka.storage.topicByName('t'), undefined)
   const made = await create(kafka)
@@ -44,8 +44,8 @@ test('a topic is made with them, and shows them as they were given', async () =>
 })
 
 test('they are altered, one by one and all together', async () => {
-  const kafka = testBroker()
-  kafka.storage.add('t')
+  const kafka = await testBroker()
+  await kafka.storage.add('t')
   const resources = [{ resourceType: topic, resourceName: 't', configs: entries }]
   const all = (validateOnly: boolean) => kafka.ask(apis.alterConfigs, 2, { resources, validateOnly })
   assert.deepEqual((await all(true)).responses.map(errorIn), ['NONE'])

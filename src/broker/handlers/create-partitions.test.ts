@@ -26,8 +26,8 @@ function sizeOf({ storage }: TestBroker, name: string): number | undefined {
 
 for (const version of versionsOf(api.request)) {
   test(`pitfall 28: CreatePartitions ${version} answers for each topic, and lets those grow that can`, async () => {
-    const kafka = testBroker()
-    for (const name of ['good', 'twice', 'large', 'same']) kafka.storage.add(name, name === 'good' ? 1 : 3)
+    const kafka = await testBroker()
+    for (const name of ['good', 'twice', 'large', 'same']) await kafka.storage.add(name, name === 'good' ? 1 : 3)
     const answers = await grow(
       kafka,
       [
@@ -60,8 +60,8 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('what only validates makes nothing', async () => {
-  const kafka = testBroker()
-  kafka.storage.add('t')
+  const kafka = await testBroker()
+  await kafka.storage.add('t')
   const asked = [{ name: 't', count: 2 }]
   assert.deepEqual((await grow(kafka, asked, 3, { validateOnly: true })).map(errorIn), ['NONE'])
   assert.equal(sizeOf(kafka, 't'), 1)
@@ -69,8 +69,8 @@ test('what only validates makes nothing', async () => {
 
 test('a manual assignment must fit the topic and the cluster', async () => {
   const outcome = async (...assignments: number[][]) => {
-    const kafka = testBroker()
-    kafka.storage.add('t')
+    const kafka = await testBroker()
+    await kafka.storage.add('t')
     const error = errorIn((await grow(kafka, [{ name: 't', count: 3, assignments }]))[0])
     assert.equal(sizeOf(kafka, 't'), error === 'NONE' ? 3 : 1)
     return error
@@ -82,8 +82,8 @@ test('a manual assignment must fit the topic and the cluster', async () => {
 })
 
 test('one request makes at most ten thousand partitions, and no topic shrinks below nothing', async () => {
-  const kafka = testBroker()
-  for (const name of ['a', 'b', 'c', 'd']) kafka.storage.add(name)
+  const kafka = await testBroker()
+  for (const name of ['a', 'b', 'c', 'd']) await kafka.storage.add(name)
   const answers = await grow(kafka, [
     { name: 'a', count: 6_001 },
     { name: 'b', count: 6_001 },
@@ -94,15 +94,15 @@ test('one request makes at most ten thousand partitions, and no topic shrinks be
 })
 
 test("brokers' own topics do not grow", async () => {
-  const kafka = testBroker()
-  kafka.storage.add('__consumer_offsets', 50)
+  const kafka = await testBroker()
+  await kafka.storage.add('__consumer_offsets', 50)
   const answers = await grow(kafka, [{ name: '__consumer_offsets', count: 51 }])
   assert.deepEqual(answers.map(errorIn), ['INVALID_TOPIC_EXCEPTION'])
 })
 
 test('partitions that are not ready in time, and a refusal of storage', async () => {
-  const kafka = testBroker()
-  kafka.storage.add('t')
+  const kafka = await testBroker()
+  await kafka.storage.add('t')
   kafka.storage.growRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
   const [refused] = await grow(kafka, [{ name: 't', count: 2 }])
   assert.deepEqual([errorIn(refused), refused?.errorMessage], ['KAFKA_STORAGE_ERROR', 'the disk is full'])

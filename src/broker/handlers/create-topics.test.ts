@@ -20,7 +20,7 @@ async function create({ ask }: TestBroker, topics: Topic[], version = 7, more: o
 }
 
 async function errorOf(more: Partial<Topic>, set: Record<string, string> = {}) {
-  const broker = testBroker(set)
+  const broker = await testBroker(set)
   const [answer] = await create(broker, [topic('t', more)])
   assert.equal(broker.storage.created.length, errorIn(answer) === 'NONE' ? 1 : 0)
   return errorIn(answer)
@@ -28,7 +28,7 @@ async function errorOf(more: Partial<Topic>, set: Record<string, string> = {}) {
 
 for (const version of versionsOf(api.request)) {
   test(`CreateTopics ${version} makes a topic, ready before it answers`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const configs = [{ name: 'retention.ms', value: '1000' }]
     const [answer] = await create(broker, [topic('t', { numPartitions: 2, replicationFactor: 1, configs })], version)
     assert.equal(errorIn(answer), 'NONE')
@@ -41,8 +41,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`pitfall 29: CreateTopics ${version} answers each topic of a mixed request by itself`, async () => {
-    const broker = testBroker()
-    broker.storage.add('old')
+    const broker = await testBroker()
+    await broker.storage.add('old')
     const asked = [topic('good'), topic('old'), topic('a/b'), topic('twice'), topic('twice'), topic('also-good')]
     const answers = await create(broker, asked, version)
     assert.deepEqual(
@@ -59,7 +59,7 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`pitfall 29: CreateTopics ${version} that only validates makes nothing`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const answers = await create(broker, [topic('t'), topic('a/b')], version, { validateOnly: true })
     assert.deepEqual(answers.map(errorIn), ['NONE', 'INVALID_TOPIC_EXCEPTION'])
     assert.equal(answers[0]?.topicId, noTopicId)
@@ -69,13 +69,13 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('pitfall 29: -1 stands for the broker defaults', async () => {
-  const broker = testBroker({ 'num.partitions': '4' })
+  const broker = await testBroker({ 'num.partitions': '4' })
   const [answer] = await create(broker, [topic('t')])
   assert.deepEqual([answer?.numPartitions, answer?.replicationFactor], [4, 1])
 })
 
 test('pitfall 29: from version 5 on every config is told with where it comes from', async () => {
-  const broker = testBroker({ 'log.retention.hours': '1' })
+  const broker = await testBroker({ 'log.retention.hours': '1' })
   const [answer] = await create(broker, [topic('t', { configs: [{ name: 'segment.bytes', value: '1048576' }] })], 5)
   const configs = new Map(answer?.configs?.map(({ name, value, configSource }) => [name, [value, configSource]]))
   assert.equal(configs.size, topicConfigTable.length)
@@ -87,7 +87,7 @@ test('pitfall 29: from version 5 on every config is told with where it comes fro
 })
 
 test('who may make a topic but not see its configs is told why they are missing', async () => {
-  const broker = testBroker({}, { check: (_principal, { operation }) => operation !== 'DESCRIBE_CONFIGS' })
+  const broker = await testBroker({}, { check: (_principal, { operation }) => operation !== 'DESCRIBE_CONFIGS' })
   const [answer] = await create(broker, [topic('t')])
   assert.equal(errorIn(answer), 'NONE')
   assert.deepEqual([answer?.topicConfigErrorCode, answer?.numPartitions, answer?.configs], [29, -1, []])
@@ -105,7 +105,7 @@ test('sizes that no cluster has, and that this one has not', async () => {
 
 test('one request makes at most ten thousand partitions, over all of its topics', async () => {
   const answers = await create(
-    testBroker(),
+    await testBroker(),
     ['a', 'b', 'c'].map(name => topic(name, { numPartitions: 4_000 })),
   )
   assert.deepEqual(answers.map(errorIn), ['NONE', 'NONE', 'POLICY_VIOLATION'])
@@ -113,7 +113,7 @@ test('one request makes at most ten thousand partitions, over all of its topics'
 
 test('pitfall 29: a manual assignment gives the number of partitions and replicas', async () => {
   const assigned = (...lists: number[][]) => lists.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds }))
-  const broker = testBroker()
+  const broker = await testBroker()
   const [answer] = await create(broker, [topic('t', { assignments: assigned([1], [1], [1]) })])
   assert.deepEqual([errorIn(answer), answer?.numPartitions, answer?.replicationFactor], ['NONE', 3, 1])
 
@@ -144,15 +144,15 @@ test('a config that is unknown, out of range, without a value or a false promise
 })
 
 test('Q11 names that collide but for dots and underscores are refused', async () => {
-  const broker = testBroker()
-  broker.storage.add('a.b')
+  const broker = await testBroker()
+  await broker.storage.add('a.b')
   const answers = await create(broker, [topic('a_b'), topic('c.d'), topic('c_d'), topic('a-b')])
   assert.deepEqual(answers.map(errorIn), ['INVALID_TOPIC_EXCEPTION', 'NONE', 'INVALID_TOPIC_EXCEPTION', 'NONE'])
   assert.match(answers[0]?.errorMessage ?? '', /a_b collides with the topic a\.b/)
 })
 
 test('a topic that is not ready in time is told as such and made all the same', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
   const answer = create(broker, [topic('t')], 7, { timeoutMs: 500 })
@@ -164,7 +164,7 @@ test('a topic that is not ready in time is told as such and made all the same', 
 })
 
 test('what storage refuses is passed on with its sentence', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   broker.storage.createRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'the disk is full' }
   const [answer] = await create(broker, [topic('t')])
   assert.deepEqual([errorIn(answer), answer?.errorMessage], ['KAFKA_STORAGE_ERROR', 'the disk is full'])

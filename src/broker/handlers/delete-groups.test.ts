@@ -11,8 +11,8 @@ const api = apis.deleteGroups
 for (const version of versionsOf(api.request)) {
   test(`pitfall 44: DeleteGroups ${version} answers each group by itself, and once`, async () => {
     const access: Access = { check: (_principal, { resource }, name) => resource !== 'group' || name !== 'secret' }
-    const broker = testBroker({}, access)
-    broker.storage.add('t')
+    const broker = await testBroker({}, access)
+    await broker.storage.add('t')
     await stableGroup(broker)
     await commit(broker, [5], { groupId: 'old' })
     const asked = broker.ask(api, version, { groupsNames: ['old', 'g', 'nothing', 'secret', 'old', ''] })

@@ -20,9 +20,9 @@ async function outcome(kafka: TestBroker, name: string, offset: number) {
 }
 
 /** A broker with a topic of five records. */
-async function withRecords(name = 't', settings: Parameters<TestBroker['storage']['add']>[2] = {}) {
-  const kafka = testBroker()
-  kafka.storage.add(name, 2, settings)
+async function withRecords(name = 't', configs: Record<string, string> = {}) {
+  const kafka = await testBroker()
+  await kafka.storage.add(name, 2, configs)
   const partitionData = [{ index: 0, records: batchOf(['a', 'b', 'c', 'd', 'e'].map(value => ({ key: 'k', value }))) }]
   await kafka.ask(apis.produce, 9, { acks: -1, timeoutMs: 1_000, topicData: [{ name, partitionData }] })
   return kafka
@@ -57,14 +57,15 @@ test('pitfall 39: -1 is the high watermark, beyond it is out of range, what is g
 
 test('what cannot be read yet cannot be deleted', async () => {
   const kafka = await withRecords()
-  const partition = kafka.storage.topicByName('t')!.partitions[0]!
-  partition.hold()
+  const resume = kafka.storage.stallDisk()
   const partitionData = [{ index: 0, records: batchOf(['f']) }]
   void kafka.ask(apis.produce, 9, { acks: -1, timeoutMs: 1_000, topicData: [{ name: 't', partitionData }] })
   await settle()
   assert.deepEqual(await outcome(kafka, 't', 6), ['OFFSET_OUT_OF_RANGE', -1])
-  assert.deepEqual(await outcome(kafka, 't', -1), ['NONE', 5])
-  partition.release()
+  const toTheEnd = outcome(kafka, 't', -1)
+  await settle()
+  resume()
+  assert.deepEqual(await toTheEnd, ['NONE', 5])
 })
 
 test('each partition has its own outcome; of one that is named twice the last start counts', async () => {
@@ -96,14 +97,14 @@ test('each partition has its own outcome; of one that is named twice the last st
 })
 
 test("what is compacted only, and brokers' own topics, are not cut", async () => {
-  const compacted = await withRecords('t', { compacts: true, deletesOld: false })
+  const compacted = await withRecords('t', { 'cleanup.policy': 'compact' })
   assert.deepEqual(await outcome(compacted, 't', 1), ['POLICY_VIOLATION', -1])
-  const both = await withRecords('t', { compacts: true })
+  const both = await withRecords('t', { 'cleanup.policy': 'compact,delete' })
   assert.deepEqual(await outcome(both, 't', 1), ['NONE', 1])
-  const neither = await withRecords('t', { deletesOld: false })
+  const neither = await withRecords('t', { 'cleanup.policy': '' })
   assert.deepEqual(await outcome(neither, 't', 1), ['NONE', 1])
-  const kafka = testBroker()
-  kafka.storage.add('__consumer_offsets')
+  const kafka = await testBroker()
+  await kafka.storage.add('__consumer_offsets')
   assert.deepEqual(await outcome(kafka, '__consumer_offsets', 0), ['INVALID_TOPIC_EXCEPTION', -1])
 })
 

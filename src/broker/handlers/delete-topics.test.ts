@@ -14,9 +14,9 @@ async function remove({ ask }: TestBroker, version: number, names: string[], tim
 
 for (const version of versionsOf(api.request)) {
   test(`DeleteTopics ${version} deletes topics by name, each with its own outcome`, async () => {
-    const broker = testBroker()
-    const { id } = broker.storage.add('old')
-    broker.storage.add('twice')
+    const broker = await testBroker()
+    const { id } = await broker.storage.add('old')
+    await broker.storage.add('twice')
     const answers = await remove(broker, version, ['old', 'nowhere', 'twice', 'twice'])
     assert.deepEqual(
       answers.map(answer => [answer.name, errorIn(answer)]),
@@ -34,8 +34,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`DeleteTopics ${version} where deleting is switched off`, async () => {
-    const broker = testBroker({ 'delete.topic.enable': 'false' })
-    broker.storage.add('kept')
+    const broker = await testBroker({ 'delete.topic.enable': 'false' })
+    await broker.storage.add('kept')
     const answers = await remove(broker, version, ['kept'])
     assert.deepEqual(answers.map(errorIn), [version < 3 ? 'INVALID_REQUEST' : 'TOPIC_DELETION_DISABLED'])
     assert.ok(broker.storage.topicByName('kept'))
@@ -43,8 +43,8 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('topics are deleted by id', async () => {
-  const { ask, storage } = testBroker()
-  const { id } = storage.add('old')
+  const { ask, storage } = await testBroker()
+  const { id } = await storage.add('old')
   const unknown = 'b'.repeat(32) as TopicId
   const topics = [{ topicId: id }, { topicId: unknown }, {}, { name: 'old', topicId: id }]
   const { responses } = await ask(api, 6, { topics, timeoutMs: 1_000 })
@@ -60,8 +60,8 @@ test('topics are deleted by id', async () => {
 })
 
 test('pitfall 46: a topic made again under its name has another id, and the old one is unknown', async () => {
-  const broker = testBroker()
-  const old = broker.storage.add('t').id
+  const broker = await testBroker()
+  const old = (await broker.storage.add('t')).id
   await remove(broker, 6, ['t'])
   const { topics } = await broker.ask(apis.metadata, 12, { topics: [{ name: 't' }] })
   const id = topics[0]?.topicId
@@ -83,8 +83,8 @@ test('pitfall 46: a topic made again under its name has another id, and the old 
 })
 
 test('of two who delete a topic at once the slower one hears, in its own terms, that there is none', async () => {
-  const broker = testBroker()
-  const { id } = broker.storage.add('t')
+  const broker = await testBroker()
+  const { id } = await broker.storage.add('t')
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.deleting = promise
   const byId = () => broker.ask(api, 6, { topics: [{ topicId: id }], timeoutMs: 1_000 })
@@ -98,8 +98,8 @@ test('of two who delete a topic at once the slower one hears, in its own terms, 
 })
 
 test('a deletion that takes too long is told as such', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.deleting = promise
   const answer = remove(broker, 6, ['t'], 300)
@@ -109,8 +109,8 @@ test('a deletion that takes too long is told as such', async () => {
 })
 
 test("brokers' own topics are not deleted", async () => {
-  const broker = testBroker()
-  const { id } = broker.storage.add('__consumer_offsets')
+  const broker = await testBroker()
+  const { id } = await broker.storage.add('__consumer_offsets')
   const [byName] = await remove(broker, 5, ['__consumer_offsets'])
   assert.deepEqual([errorIn(byName), byName?.errorMessage !== null], ['INVALID_TOPIC_EXCEPTION', true])
   const { responses } = await broker.ask(api, 6, { topics: [{ topicId: id }], timeoutMs: 1_000 })

@@ -9,10 +9,10 @@ const api = apis.describeCluster
 
 for (const version of versionsOf(api.request)) {
   test(`DescribeCluster ${version} tells the cluster, its one node and where this client reaches it`, async () => {
-    const { ask } = testBroker({ 'broker.rack': 'cellar' })
+    const { ask, storage } = await testBroker({ 'broker.rack': 'cellar' })
     const answer = await ask(api, version, { includeClusterAuthorizedOperations: true })
     assert.equal(errorIn(answer), 'NONE')
-    assert.equal(answer.clusterId, 'testing-cluster-00000A')
+    assert.equal(answer.clusterId, storage.clusterId)
     assert.equal(answer.controllerId, 1)
     const node = { brokerId: 1, host: 'broker.example', port: 19092, rack: 'cellar', isFenced: false }
     assert.deepEqual(answer.brokers, [node])
@@ -21,12 +21,12 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('Q16 authorised operations that nobody asked for are the least int', async () => {
-  const answer = await testBroker().ask(api, 2, { includeClusterAuthorizedOperations: false })
+  const answer = await (await testBroker()).ask(api, 2, { includeClusterAuthorizedOperations: false })
   assert.equal(answer.clusterAuthorizedOperations, operationsNotAsked)
 })
 
 test('controllers have no listener, and other endpoints do not exist', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   const error = async (endpointType: number) =>
     errorIn(await ask(api, 1, { includeClusterAuthorizedOperations: false, endpointType }))
   assert.equal(await error(2), 'MISMATCHED_ENDPOINT_TYPE')

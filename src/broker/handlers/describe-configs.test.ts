@@ -30,7 +30,7 @@ async function describeOne(kafka: TestBroker, resource: Asked, version = 4, more
 
 for (const version of versionsOf(api.request)) {
   test(`pitfall 26: DescribeConfigs ${version} tells every config of a topic`, async () => {
-    const kafka = testBroker({ 'log.retention.hours': '1' })
+    const kafka = await testBroker({ 'log.retention.hours': '1' })
     const configs = new Map([['segment.bytes', '1048576']])
     await kafka.storage.createTopic({ name: 't', partitions: 1, replicationFactor: 1, configs })
     const asked = version >= 3 ? { includeSynonyms: true, includeDocumentation: true } : { includeSynonyms: true }
@@ -56,8 +56,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`DescribeConfigs ${version} answers each resource by itself`, async () => {
-    const kafka = testBroker()
-    kafka.storage.add('t')
+    const kafka = await testBroker()
+    await kafka.storage.add('t')
     const results = await describe(
       kafka,
       [
@@ -92,16 +92,16 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('synonyms and documentation come only when asked', async () => {
-  const kafka = testBroker()
-  kafka.storage.add('t')
+  const kafka = await testBroker()
+  await kafka.storage.add('t')
   for (const config of (await describeOne(kafka, { resourceType: topic!, resourceName: 't' })).values()) {
     assert.deepEqual([config.synonyms, config.documentation], [[], null])
   }
 })
 
 test('those configs are told that are asked for; an empty list asks for all', async () => {
-  const kafka = testBroker()
-  kafka.storage.add('t')
+  const kafka = await testBroker()
+  await kafka.storage.add('t')
   const named = async (configurationKeys: readonly string[]) => {
     return [...(await describeOne(kafka, { resourceType: topic!, resourceName: 't', configurationKeys })).keys()]
   }
@@ -113,7 +113,7 @@ test('those configs are told that are asked for; an empty list asks for all', as
 })
 
 test("a broker's configs are read-only unless they are dynamic, with what the node really is among them", async () => {
-  const kafka = testBroker({ 'num.partitions': '7', 'broker.rack': 'cellar' })
+  const kafka = await testBroker({ 'num.partitions': '7', 'broker.rack': 'cellar' })
   const described = await describeOne(kafka, { resourceType: broker!, resourceName: '1' })
   const notHere = kafkaOnlyBrokerConfigs.map(({ name }) => name)
   assert.deepEqual(
@@ -136,14 +136,14 @@ test("a broker's configs are read-only unless they are dynamic, with what the no
 })
 
 test('an address of IPv6 is told in brackets', async () => {
-  const kafka = testBroker()
+  const kafka = await testBroker()
   const resources = [{ resourceType: broker!, resourceName: '1', configurationKeys: ['advertised.listeners'] }]
   const { results } = await kafka.ask(api, 4, { resources }, { advertised: { host: '::1', port: 9092 } })
   assert.equal(results[0]?.configs[0]?.value, 'PLAINTEXT://[::1]:9092')
 })
 
 test('what has no configs here is told so by an empty list', async () => {
-  const kafka = testBroker()
+  const kafka = await testBroker()
   for (const [resourceType, resourceName] of [
     [broker, ''],
     [logger, '1'],
@@ -158,7 +158,7 @@ test('what has no configs here is told so by an empty list', async () => {
 
 test('who may not is told so for each kind of resource', async () => {
   const asked: AccessRule[] = []
-  const kafka = testBroker({}, { check: (_principal, rule) => asked.push(rule) < 0 })
+  const kafka = await testBroker({}, { check: (_principal, rule) => asked.push(rule) < 0 })
   const resources = [topic, broker, logger, metrics, group].map(resourceType => {
     return { resourceType: resourceType!, resourceName: '1' }
   })

@@ -15,7 +15,7 @@ async function describe(broker: TestBroker, version: number, groups: readonly st
 
 for (const version of versionsOf(api.request)) {
   test(`DescribeGroups ${version} tells a group's members, and that there is no other group`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const [group, missing, ...more] = await describe(broker, version, ['g', 'nothing', 'g'])
     assert.deepEqual(group, {
@@ -45,8 +45,8 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('DescribeGroups tells the state that a group is in', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const stateOf = async () => {
     const [group] = await describe(broker, 5, ['g'])
     return [group?.groupState, group?.protocolType, group?.protocolData, group?.members.length]
@@ -72,8 +72,8 @@ test('DescribeGroups tells the state that a group is in', async () => {
 
 test('DescribeGroups 3 and later tells what one may do with a group, when asked', async () => {
   const readers: Access = { check: (_principal, { operation }) => operation === 'READ' || operation === 'DESCRIBE' }
-  const broker = testBroker({}, readers)
-  broker.storage.add('t')
+  const broker = await testBroker({}, readers)
+  await broker.storage.add('t')
   await commit(broker, [1])
   for (const version of [3, 6]) {
     const [group] = await describe(broker, version, ['g'], { includeAuthorizedOperations: true })

@@ -26,17 +26,17 @@ async function shown(kafka: TestBroker, names: readonly string[], limit?: number
   return [list.join(' '), nextCursor]
 }
 
-function withTopics(access?: Access): TestBroker {
-  const kafka = testBroker({}, access)
-  kafka.storage.add('b', 3)
-  kafka.storage.add('a', 2)
-  kafka.storage.add('c', 1)
+async function withTopics(access?: Access): Promise<TestBroker> {
+  const kafka = await testBroker({}, access)
+  await kafka.storage.add('b', 3)
+  await kafka.storage.add('a', 2)
+  await kafka.storage.add('c', 1)
   return kafka
 }
 
 test('DescribeTopicPartitions tells what Metadata tells, in order of name', async () => {
-  const kafka = withTopics()
-  const { id } = kafka.storage.add('__consumer_offsets')
+  const kafka = await withTopics()
+  const { id } = await kafka.storage.add('__consumer_offsets')
   const { topics, nextCursor } = await page(kafka, [])
   assert.deepEqual(
     topics.map(({ name }) => name),
@@ -61,14 +61,14 @@ test('DescribeTopicPartitions tells what Metadata tells, in order of name', asyn
 })
 
 test('a partition without a leader says so', async () => {
-  const kafka = withTopics()
+  const kafka = await withTopics()
   kafka.storage.topicByName('c')!.partitions[0]!.leader = -1 as NodeId
   const { topics } = await page(kafka, ['c'])
   assert.equal(errorIn(topics[0]?.partitions[0]), 'LEADER_NOT_AVAILABLE')
 })
 
 test('pages follow each other without a gap and without an overlap, whatever their size', async () => {
-  const kafka = withTopics()
+  const kafka = await withTopics()
   const all = ['a-0', 'a-1', 'b-0', 'b-1', 'b-2', 'c-0']
   for (let limit = 1; limit <= 7; limit++) {
     const seen: string[] = []
@@ -85,7 +85,7 @@ test('pages follow each other without a gap and without an overlap, whatever the
 })
 
 test('a page ends within a topic or between two', async () => {
-  const kafka = withTopics()
+  const kafka = await withTopics()
   assert.deepEqual(await shown(kafka, [], 3), ['a:0,1 b:0', { topicName: 'b', partitionIndex: 1 }])
   assert.deepEqual(await shown(kafka, [], 5), ['a:0,1 b:0,1,2', { topicName: 'c', partitionIndex: 0 }])
   assert.deepEqual(await shown(kafka, [], 9, { topicName: 'b', partitionIndex: 2 }), ['b:2 c:0', null])
@@ -94,15 +94,15 @@ test('a page ends within a topic or between two', async () => {
 })
 
 test('a page has two thousand partitions at most, whatever the client allows', async () => {
-  const kafka = testBroker()
-  kafka.storage.add('t', 2_001)
+  const kafka = await testBroker()
+  await kafka.storage.add('t', 2_001)
   const { topics, nextCursor } = await page(kafka, ['t'], 2_147_483_647)
   assert.equal(topics[0]?.partitions.length, 2_000)
   assert.deepEqual(nextCursor, { topicName: 't', partitionIndex: 2_000 })
 })
 
 test('names that are asked for and are no topics are told as such, also where a cursor stands on one', async () => {
-  const kafka = withTopics()
+  const kafka = await withTopics()
   assert.deepEqual(await shown(kafka, ['c', 'a/b', 'a', 'bb', 'a']), [
     'a:0,1 a/b:INVALID_TOPIC_EXCEPTION bb:UNKNOWN_TOPIC_OR_PARTITION c:0',
     null,
@@ -113,14 +113,14 @@ test('names that are asked for and are no topics are told as such, also where a 
 })
 
 test('a cursor on something that was not asked for is refused', async () => {
-  const kafka = withTopics()
+  const kafka = await withTopics()
   const refused = ['a:INVALID_REQUEST c:INVALID_REQUEST', null]
   assert.deepEqual(await shown(kafka, ['a', 'c'], 9, { topicName: 'b', partitionIndex: 0 }), refused)
   assert.deepEqual(await shown(kafka, ['a', 'c'], 9, { topicName: 'a', partitionIndex: -1 }), refused)
 })
 
 test('what one may not see is not listed, and refused where it is asked for', async () => {
-  const kafka = withTopics({ check: (_principal, _rule, name) => name !== 'b' })
+  const kafka = await withTopics({ check: (_principal, _rule, name) => name !== 'b' })
   assert.deepEqual(await shown(kafka, []), ['a:0,1 c:0', null])
   assert.deepEqual(await shown(kafka, ['b', 'c']), ['c:0 b:TOPIC_AUTHORIZATION_FAILED', null])
 })

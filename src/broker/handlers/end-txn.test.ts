@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { transactionApis } from '../../wire/api-keys.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
-import type { MemoryPartition } from '../testing/memory-storage.ts'
 import { restarted, settle, testBroker } from '../testing/test-broker.ts'
+import type { TestPartition } from '../testing/test-storage.ts'
 import { TransactionClient } from '../testing/transaction-client.ts'
 
 async function running(partitions = [0, 1]) {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 3)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 3)
   const client = new TransactionClient(broker)
   const identity = await client.init()
   await client.add(identity, { t: partitions })
@@ -47,7 +47,7 @@ test('EndTxn refuses who was replaced, in words that its client knows', async ()
 
 test('a marker that a partition refuses is brought again until it is there', async () => {
   const { broker, client, identity, markers } = await running([0])
-  const partition = broker.storage.topicByName('t')!.partitions[0]! as MemoryPartition
+  const partition = broker.storage.topicByName('t')!.partitions[0]! as TestPartition
   partition.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'no' }
   assert.equal((await client.end(identity, true)).error, 'NONE')
   await broker.clock.run(3_000)
@@ -71,7 +71,7 @@ test('a transaction over a topic that is deleted meanwhile ends all the same', a
 
 test('what was decided is finished by the next life of the broker', async () => {
   const { broker, client, identity, markers } = await running()
-  const partition = broker.storage.topicByName('t')!.partitions[1]! as MemoryPartition
+  const partition = broker.storage.topicByName('t')!.partitions[1]! as TestPartition
   partition.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'no' }
   await client.end(identity, true)
   await broker.clock.run(100)

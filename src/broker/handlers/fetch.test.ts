@@ -7,7 +7,7 @@ import { encodeRequest } from '../../wire/exchange.ts'
 import { type Body, type Draft, versionsOf } from '../../wire/messages/schema.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
-import type { MemoryTopic } from '../testing/memory-storage.ts'
+import { transactionalBatch } from '../testing/committed-reader.ts'
 import {
   type Asker,
   batchOf,
@@ -18,6 +18,7 @@ import {
   testBroker,
   testConnection,
 } from '../testing/test-broker.ts'
+import type { TestTopic } from '../testing/test-storage.ts'
 
 const api = apis.fetch
 
@@ -25,7 +26,7 @@ type Request = Partial<Draft<typeof api.request>>
 type Answer = Body<typeof api.response>
 
 interface Place {
-  readonly topic: MemoryTopic
+  readonly topic: TestTopic
   readonly partition?: number
   readonly from?: number
   readonly bytesMax?: number
@@ -46,12 +47,7 @@ function requestFor(version: number, places: readonly Place[], more: Request = {
   return { maxWaitMs: 0, minBytes: 1, topics, ...more }
 }
 
-async function append(
-  { ask }: TestBroker,
-  topic: MemoryTopic,
-  values: readonly string[],
-  partition = 0,
-): Promise<void> {
+async function append({ ask }: TestBroker, topic: TestTopic, values: readonly string[], partition = 0): Promise<void> {
   const topicData = [{ name: topic.name, partitionData: [{ index: partition, records: batchOf(values) }] }]
   // Not awaited by those who hold appends back.
   await ask(apis.produce, 9, { acks: 1, timeoutMs: 60_000, topicData })
@@ -85,8 +81,8 @@ const errorsIn = (answer: Answer) => partitionsIn(answer).map(errorIn)
 
 for (const version of versionsOf(api.request)) {
   test(`Fetch ${version} returns records with their offsets and what is known of the partition`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t', 2)
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t', 2)
     await append(broker, topic, ['a', 'b'], 1)
     await append(broker, topic, ['c'], 1)
     const answer = await fetchFrom(broker, version, [{ topic, partition: 1 }])
@@ -104,8 +100,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`Fetch ${version} at the end returns no records, but empty ones`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
     await append(broker, topic, ['a'])
     const [told] = partitionsIn(await fetchFrom(broker, version, [{ topic, from: 1 }], { isolationLevel: 1 }))
     assert.deepEqual([errorIn(told), told?.highWatermark], ['NONE', 1])
@@ -114,19 +110,19 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`pitfall 1: Fetch ${version} from inside a batch returns the whole batch`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
     await append(broker, topic, ['a', 'b', 'c'])
     assert.deepEqual(valuesIn(await fetchFrom(broker, version, [{ topic, from: 1 }])), [['a', 'b', 'c']])
     assert.deepEqual(valuesIn(await fetchFrom(broker, version, [{ topic, from: 2 }])), [['a', 'b', 'c']])
   })
 
   test(`Fetch ${version}: each partition has an error of its own`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
-    const elsewhere = broker.storage.add('elsewhere')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
+    const elsewhere = await broker.storage.add('elsewhere')
     elsewhere.partitions[0]!.leader = otherNode
-    const nowhere = { name: 'nowhere', id: 'b'.repeat(32) as TopicId } as MemoryTopic
+    const nowhere = { name: 'nowhere', id: 'b'.repeat(32) as TopicId } as TestTopic
     await append(broker, topic, ['a'])
     const answer = await fetchFrom(broker, version, [
       { topic, from: 2 },
@@ -148,8 +144,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`Fetch ${version}: a client's leader epoch must be ours`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
     topic.partitions[0]!.leaderEpoch = 3 as LeaderEpoch
     const errors = []
     for (const epoch of [3, -1, 2, 4]) errors.push(...errorsIn(await fetchFrom(broker, version, [{ topic, epoch }])))
@@ -158,8 +154,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`Fetch ${version} does not serve followers`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
     const replica = version < 15 ? { replicaId: 2 } : { replicaState: { replicaId: 2 } }
     const answer = await fetchFrom(broker, version, [{ topic }], replica)
     assert.deepEqual(errorsIn(answer), ['TOPIC_AUTHORIZATION_FAILED'])
@@ -167,8 +163,8 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('what the log start has passed is out of range, and the log start is told', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   for (const value of ['a', 'b', 'c']) await append(broker, topic, [value])
   await topic.partitions[0]!.deleteRecords(offset(2))
   const [told] = partitionsIn(await fetchFrom(broker, 11, [{ topic, from: 1 }]))
@@ -176,20 +172,23 @@ test('what the log start has passed is out of range, and the log start is told',
 })
 
 test('what is not durable yet cannot be read', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
-  topic.partitions[0]!.hold()
+  const resume = broker.storage.stallDisk()
   void append(broker, topic, ['b'])
+  await settle()
+  assert.equal(topic.partitions[0]!.logEndOffset, 2)
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic }])), [['a']])
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic, from: 1 }])), [[]])
-  topic.partitions[0]!.release()
+  resume()
+  await settle()
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic, from: 1 }])), [['b']])
 })
 
 test('an error from the log is told for its partition', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   await append(broker, topic, ['a'], 0)
   await append(broker, topic, ['b'], 1)
   topic.partitions[0]!.readError = 'CORRUPT_MESSAGE'
@@ -198,8 +197,8 @@ test('an error from the log is told for its partition', async () => {
 })
 
 test('reads from the disk come in the order of the request, too', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 3)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 3)
   for (const index of [0, 1, 2]) {
     topic.partitions[index]!.cold = index !== 1
     await append(broker, topic, [`p${index}`], index)
@@ -215,8 +214,8 @@ test('reads from the disk come in the order of the request, too', async () => {
 // Bounds
 
 test('Q10 the first batch comes back however large, only in the first partition that has one', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 3)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 3)
   for (const partition of [1, 2]) await append(broker, topic, ['x'.repeat(1_000)], partition)
   const places = [0, 1, 2].map(partition => ({ topic, partition, bytesMax: 10 }))
   assert.deepEqual(
@@ -226,8 +225,8 @@ test('Q10 the first batch comes back however large, only in the first partition 
 })
 
 test('Q10 both bounds hold behind the first batch, and partitions are filled in the order of the request', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   const bytes = batchOf(['x']).length
   for (let i = 0; i < 5; i++) for (const partition of [0, 1]) await append(broker, topic, ['x'], partition)
   const counts = async (order: number[], bytesMax: number, maxBytes: number) => {
@@ -250,8 +249,8 @@ test('Q10 both bounds hold behind the first batch, and partitions are filled in 
 })
 
 test("the broker's fetch.max.bytes bounds what a client may ask for", async () => {
-  const broker = testBroker({ 'fetch.max.bytes': '1024' })
-  const topic = broker.storage.add('t')
+  const broker = await testBroker({ 'fetch.max.bytes': '1024' })
+  const topic = await broker.storage.add('t')
   for (let i = 0; i < 4; i++) await append(broker, topic, ['x'.repeat(400)])
   assert.deepEqual(
     valuesIn(await fetchFrom(broker, 11, [{ topic }])).map(({ length }) => length),
@@ -260,16 +259,16 @@ test("the broker's fetch.max.bytes bounds what a client may ask for", async () =
 })
 
 test('bounds of zero and below still let a consumer go on', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
   await append(broker, topic, ['b'])
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic, bytesMax: -5 }], { maxBytes: -1 })), [['a']])
 })
 
 test('a partition at its end costs no read', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 100)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 100)
   await append(broker, topic, ['a'], 99)
   const places = Array.from({ length: 100 }, (_, partition) => ({ topic, partition }))
   await fetchFrom(broker, 11, places)
@@ -279,8 +278,8 @@ test('a partition at its end costs no read', async () => {
 // Waiting
 
 test('a fetch with nothing to tell waits for a record and is then answered at once', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })
   await broker.clock.run(1_000)
   assert.equal(topic.partitions[0]!.listeners, 1)
@@ -291,8 +290,8 @@ test('a fetch with nothing to tell waits for a record and is then answered at on
 })
 
 test('a fetch does not wait on for what the object store is late with, and the next one finds it', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
   topic.partitions[0]!.lateReads = 1
   assert.deepEqual(valuesIn(await fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })), [[]])
@@ -300,8 +299,8 @@ test('a fetch does not wait on for what the object store is late with, and the n
 })
 
 test('a fetch is answered empty when its time is over', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   let answered = false
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 }).finally(() => {
     answered = true
@@ -314,24 +313,24 @@ test('a fetch is answered empty when its time is over', async () => {
 })
 
 test('nobody waits longer than the broker is set to', async () => {
-  const broker = testBroker({ 'tidelog.fetch.wait.max.ms': '250' })
-  const topic = broker.storage.add('t')
+  const broker = await testBroker({ 'tidelog.fetch.wait.max.ms': '250' })
+  const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })
   await broker.clock.run(250)
   assert.deepEqual(valuesIn(await answer), [[]])
 })
 
 test('nobody waits longer than five minutes', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 0x7fff_ffff })
   await broker.clock.run(300_000)
   assert.deepEqual(valuesIn(await answer), [[]])
 })
 
 test('a fetch waits until min bytes are there, over all its partitions', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   const bytes = batchOf(['x']).length
   await append(broker, topic, ['x'])
   let answered = false
@@ -351,8 +350,8 @@ test('a fetch waits until min bytes are there, over all its partitions', async (
 })
 
 test('a fetch whose time is over gets the little that is there', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 100, minBytes: 1_000_000 })
   await broker.clock.run(100)
@@ -360,16 +359,16 @@ test('a fetch whose time is over gets the little that is there', async () => {
 })
 
 test('min bytes above max bytes cannot be waited for', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['x'.repeat(200)])
   const answer = await fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000, minBytes: 1_000, maxBytes: 100 })
   assert.equal(valuesIn(answer)[0]?.length, 1)
 })
 
 test('each byte is counted once while waiting, and only what changed is looked at', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 50)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 50)
   const bytes = batchOf(['x']).length
   const places = Array.from({ length: 50 }, (_, partition) => ({ topic, partition }))
   const answer = fetchFrom(broker, 11, places, { maxWaitMs: 5_000, minBytes: 10 * bytes })
@@ -388,32 +387,33 @@ test('each byte is counted once while waiting, and only what changed is looked a
 })
 
 test('an error is told at once, whatever is waited for elsewhere', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   const answer = await fetchFrom(broker, 11, [{ topic }, { topic, partition: 9 }], { maxWaitMs: 5_000 })
   assert.deepEqual(errorsIn(answer), ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
 test('pitfall 39, 46: whoever waits hears at once that the log start passed it, or that the topic is gone', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['a', 'b'])
   const [partition] = topic.partitions
-  const cut = fetchFrom(broker, 11, [{ topic, from: 2 }], { maxWaitMs: 5_000 })
+  // The consumer waits at an open transaction, so that there are records to delete which it has not seen.
+  await partition!.append(transactionalBatch({ producerId: 7, producerEpoch: 0, baseSequence: 0, values: ['c'] }), -1)
+  const cut = fetchFrom(broker, 11, [{ topic, from: 2 }], { maxWaitMs: 5_000, isolationLevel: 1 })
   await settle()
-  partition!.highWatermark = offset(9)
-  await partition!.deleteRecords(offset(9))
+  await partition!.deleteRecords(offset(3))
   assert.deepEqual(errorsIn(await cut), ['OFFSET_OUT_OF_RANGE'])
 
-  const gone = fetchFrom(broker, 11, [{ topic, from: 9 }], { maxWaitMs: 5_000 })
+  const gone = fetchFrom(broker, 11, [{ topic, from: 3 }], { maxWaitMs: 5_000 })
   await settle()
   await broker.ask(apis.deleteTopics, 5, { topicNames: ['t'], timeoutMs: 1_000 })
   assert.deepEqual(errorsIn(await gone), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
 test('a change while a fetch is still reading is not missed', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   await append(broker, topic, ['a'], 1)
   topic.partitions[1]!.cold = true
   // Partition 0 is looked at first; its record comes while partition 1 is read from the disk.
@@ -424,8 +424,8 @@ test('a change while a fetch is still reading is not missed', async () => {
 })
 
 test('a fetch ends when its connection does', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   const closing = new AbortController()
   const { signal } = closing
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 }, { signal })
@@ -438,8 +438,8 @@ test('a fetch ends when its connection does', async () => {
 })
 
 test('records are lent until the answer has been sent, and none that are not in it', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   const lent = () => topic.partitions.map(partition => partition.lent)
   await append(broker, topic, ['a'], 0)
   const minBytes = 3 * batchOf(['x']).length
@@ -479,8 +479,8 @@ function goOn(
 
 for (const version of sessionVersions) {
   test(`Q9, pitfall 41: Fetch ${version} within a session tells what changed and nothing else`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t', 3)
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t', 3)
     const places = [0, 1, 2].map(partition => ({ topic, partition }))
     await append(broker, topic, ['a'], 1)
     const first = await fetchFrom(broker, version, places, { sessionEpoch: 0 })
@@ -502,8 +502,8 @@ for (const version of sessionVersions) {
   })
 
   test(`Q9 Fetch ${version} with a wrong session or epoch is told to start over`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
     const { sessionId } = await fetchFrom(broker, version, [{ topic }], { sessionEpoch: 0 })
     const error = async (id: number, epoch: number) => {
       const answer = await goOn(broker, version, id, epoch)
@@ -518,8 +518,8 @@ for (const version of sessionVersions) {
   })
 
   test(`Q9 Fetch ${version} with epoch -1 ends its session and is answered in full`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t')
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t')
     const { sessionId } = await fetchFrom(broker, version, [{ topic }], { sessionEpoch: 0 })
     const last = await fetchFrom(broker, version, [{ topic }], { sessionId, sessionEpoch: -1 })
     assert.deepEqual([errorIn(last), last.sessionId, partitionsIn(last).length], ['NONE', 0, 1])
@@ -527,8 +527,8 @@ for (const version of sessionVersions) {
   })
 
   test(`Q9 Fetch ${version} forgets partitions, adds others and moves on in those it has`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t', 3)
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t', 3)
     for (const partition of [0, 1, 2]) await append(broker, topic, ['old', 'new'], partition)
     const { sessionId } = await fetchFrom(broker, version, [{ topic }, { topic, partition: 1 }], { sessionEpoch: 0 })
     const named = version >= 13 ? { topicId: topic.id } : { topic: 't' }
@@ -548,8 +548,8 @@ for (const version of sessionVersions) {
   })
 
   test(`pitfall 41: Fetch ${version} within a session tells moved offsets and errors, and again when they are over`, async () => {
-    const broker = testBroker()
-    const topic = broker.storage.add('t', 2)
+    const broker = await testBroker()
+    const topic = await broker.storage.add('t', 2)
     await append(broker, topic, ['a', 'b'], 0)
     const places = [
       { topic, from: 2 },
@@ -574,8 +574,8 @@ for (const version of sessionVersions) {
 }
 
 test('Q9 a broker without room for sessions answers in full each time', async () => {
-  const broker = testBroker({ 'max.incremental.fetch.session.cache.slots': '1' })
-  const topic = broker.storage.add('t')
+  const broker = await testBroker({ 'max.incremental.fetch.session.cache.slots': '1' })
+  const topic = await broker.storage.add('t')
   const first = await fetchFrom(broker, 11, [{ topic }], { sessionEpoch: 0 })
   const second = await fetchFrom(broker, 11, [{ topic }], { sessionEpoch: 0 })
   assert.notEqual(first.sessionId, 0)
@@ -585,8 +585,8 @@ test('Q9 a broker without room for sessions answers in full each time', async ()
 })
 
 test('Q10 partitions that gave records come last the next time in their session', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 3)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 3)
   for (const partition of [0, 1, 2]) await append(broker, topic, ['x'.repeat(500)], partition)
   const places = [0, 1, 2].map(partition => ({ topic, partition }))
   const turns: number[] = []
@@ -601,15 +601,15 @@ test('Q10 partitions that gave records come last the next time in their session'
 })
 
 test('Q7, Q9 a session by names cannot go on by ids', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   const { sessionId } = await fetchFrom(broker, 12, [{ topic }], { sessionEpoch: 0 })
   assert.equal(errorIn(await goOn(broker, 13, sessionId, 1)), 'FETCH_SESSION_TOPIC_ID_ERROR')
 })
 
 test('Q9 nobody goes on with the session of somebody else', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   const mine = await fetchFrom(broker, 11, [{ topic }], { sessionEpoch: 0 }, { principal: 'User:me' })
   const { sessionId } = mine
   const theirs = await fetchFrom(broker, 11, [], { sessionId, sessionEpoch: 1 }, { principal: 'User:them' })
@@ -620,8 +620,8 @@ test('Q9 nobody goes on with the session of somebody else', async () => {
 })
 
 test('Q9 a session waits as others do', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   const places = [{ topic }, { topic, partition: 1 }]
   const { sessionId } = await fetchFrom(broker, 12, places, { sessionEpoch: 0 })
   const answer = goOn(broker, 12, sessionId, 1, { maxWaitMs: 5_000 })
@@ -634,8 +634,8 @@ test('Q9 a session waits as others do', async () => {
 })
 
 test('where memory for answers is short nobody waits for more than there is room for', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t')
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t')
   await append(broker, topic, ['a'])
   await append(broker, topic, ['b'])
   const answerMemory = { roomBytes: 10, charge: () => undefined, release: () => undefined }

@@ -10,7 +10,7 @@ const api = apis.findCoordinator
 
 for (const version of versionsOf(api.request)) {
   test(`FindCoordinator ${version}: this node, at the address by which the client reached it`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const here = [broker.storage.nodeId, advertised.host, advertised.port]
     if (version < 4) {
       const answer = await answerTo(broker, broker.ask(api, version, { key: 'group' }))
@@ -34,12 +34,12 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('pitfall 43: many keys are answered one by one, none of them too', async () => {
-  const { coordinators } = await testBroker().ask(api, 4, { coordinatorKeys: [] })
+  const { coordinators } = await (await testBroker()).ask(api, 4, { coordinatorKeys: [] })
   assert.deepEqual(coordinators, [])
 })
 
 test('where groups have no place, a client is told to ask again', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   broker.storage.createTopic = async () => ({ error: 'KAFKA_STORAGE_ERROR', message: 'no' })
   const answer = await answerTo(broker, broker.ask(api, 3, { key: 'g' }))
   assert.equal(errorIn(answer), 'COORDINATOR_NOT_AVAILABLE')
@@ -47,7 +47,7 @@ test('where groups have no place, a client is told to ask again', async () => {
 })
 
 test('a transactional id is coordinated where its partition of the transaction log is led', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const old = await answerTo(broker, broker.ask(api, 1, { key: 'tx', keyType: 1 }))
   assert.deepEqual([errorIn(old), old.nodeId], ['NONE', broker.storage.nodeId])
   const { coordinators } = await answerTo(broker, broker.ask(api, 6, { coordinatorKeys: ['tx', 'ty'], keyType: 1 }))
@@ -56,7 +56,7 @@ test('a transactional id is coordinated where its partition of the transaction l
 })
 
 test('nobody keeps the state of share groups, and other kinds of keys are nothing', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   for (const keyType of [2, 3, -1]) {
     const { coordinators } = await ask(api, 6, { coordinatorKeys: ['k'], keyType })
     assert.equal(errorIn(coordinators[0]), 'INVALID_REQUEST')

@@ -23,13 +23,13 @@ import { TransactionClient } from '../testing/transaction-client.ts'
 
 const everything = encodeConsumerAssignment([{ topic: 't', partitions: [0, 1, 2, 3] }])
 
-function scene(set: Record<string, string> = {}) {
-  const broker = testBroker({
+async function scene(set: Record<string, string> = {}) {
+  const broker = await testBroker({
     'offsets.topic.num.partitions': '1',
     'group.consumer.assignment.interval.ms': '0',
     ...set,
   })
-  broker.storage.add('t', 4)
+  await broker.storage.add('t', 4)
   return broker
 }
 
@@ -63,7 +63,7 @@ async function heartbeat(host: GroupHost, more: Partial<Draft<typeof apis.consum
 }
 
 test('a classic member hands over partitions, commits throughout, and has the group again after a rollback', async () => {
-  let broker = scene()
+  let broker = await scene()
   const first = await classicGroup(broker)
   const { memberId } = first
   assert.deepEqual((await heartbeat(broker)).partitions, [])
@@ -116,7 +116,7 @@ test('a conversion that is refused says why, and changes neither the group nor t
     [/migration\.policy/, { 'group.consumer.migration.policy': 'downgrade' }, {}, everything],
     [/migration\.policy/, { 'group.consumer.migration.policy': 'disabled' }, {}, everything],
   ] as const) {
-    const broker = scene(set)
+    const broker = await scene(set)
     const member = await classicGroup(broker, more, assignment)
     const { error, errorMessage } = await heartbeat(broker)
     assert.match(errorMessage ?? '', why)
@@ -125,13 +125,13 @@ test('a conversion that is refused says why, and changes neither the group nor t
       ['GROUP_ID_NOT_FOUND', 'NONE', false],
     )
   }
-  const full = scene({ 'group.consumer.max.size': '1' })
+  const full = await scene({ 'group.consumer.max.size': '1' })
   const member = await classicGroup(full)
   assert.deepEqual([(await heartbeat(full)).error, await beat(full, member)], ['GROUP_MAX_SIZE_REACHED', 'NONE'])
 })
 
 test('JoinGroup to a consumer group is checked', async () => {
-  const broker = scene()
+  const broker = await scene()
   await heartbeat(broker)
   const errors = []
   for (const more of [
@@ -151,13 +151,13 @@ test('JoinGroup to a consumer group is checked', async () => {
     'UNKNOWN_MEMBER_ID',
     'MEMBER_ID_REQUIRED',
   ])
-  const disabled = scene({ 'group.consumer.migration.policy': 'disabled' })
+  const disabled = await scene({ 'group.consumer.migration.policy': 'disabled' })
   await heartbeat(disabled)
   assert.equal((await join(disabled)).error, 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
 test('a static member keeps its partitions when it restarts with the other protocol', async () => {
-  const broker = scene()
+  const broker = await scene()
   const former = await classicGroup(broker, { groupInstanceId: 'i' })
   assert.deepEqual((await heartbeat(broker, { instanceId: 'i' })).partitions, [0, 1, 2, 3])
   const fenced = await answerTo(
@@ -170,7 +170,7 @@ test('a static member keeps its partitions when it restarts with the other proto
 
 test('a classic member that sends heartbeats but does not join, or does not sync, is removed after its rebalance timeout', async () => {
   for (const joins of [false, true]) {
-    const broker = scene()
+    const broker = await scene()
     const first = await classicGroup(broker)
     await heartbeat(broker)
     const member = joins ? await join(broker, { memberId: first.memberId }) : first

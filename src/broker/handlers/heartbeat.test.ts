@@ -9,7 +9,7 @@ const api = apis.heartbeat
 
 for (const version of versionsOf(api.request)) {
   test(`Heartbeat ${version} of members and of others`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const error = async (more: object) =>
       errorIn(await answerTo(broker, broker.ask(api, version, { groupId: 'g', ...member!, ...more })))
@@ -25,7 +25,7 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('Heartbeat 3 of a static member whose place another has taken', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const groupInstanceId = 'one'
   const first = await answerTo(broker, joinOnce(broker, { groupInstanceId }))
   await answerTo(broker, joinOnce(broker, { groupInstanceId }))
@@ -35,7 +35,7 @@ test('Heartbeat 3 of a static member whose place another has taken', async () =>
 })
 
 test('who is heard of stays, who is not goes', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const [quiet, alive] = await stableGroup(broker, 2)
   for (let i = 0; i < 3; i++) {
     assert.equal(await beat(broker, alive!), 'NONE')

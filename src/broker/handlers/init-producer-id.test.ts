@@ -11,7 +11,7 @@ const plain = { transactionalId: null, transactionTimeoutMs: 60_000 }
 
 for (const version of versionsOf(api.request)) {
   test(`InitProducerId ${version} gives each producer an id of its own, with epoch 0`, async () => {
-    const { ask } = testBroker()
+    const { ask } = await testBroker()
     const ids = new Set<number>()
     for (let i = 0; i < 5; i++) {
       const answer = await ask(api, version, plain)
@@ -23,7 +23,7 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`InitProducerId ${version} gives the next epoch to who comes with the same transactional id`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const init = (transactionalId: string) => answerTo(broker, broker.ask(api, version, { ...plain, transactionalId }))
     const first = await init('tx')
     const second = await init('tx')
@@ -35,7 +35,7 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('who cannot be given an id for want of a majority is told to come again', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   broker.storage.allocateProducerIds = () => Promise.reject(new TidelogError('TIMED_OUT', 'there is no majority'))
   for (const transactionalId of [null, 'tx']) {
     const answer = await answerTo(broker, broker.ask(api, 4, { ...plain, transactionalId }))
@@ -45,7 +45,7 @@ test('who cannot be given an id for want of a majority is told to come again', a
 })
 
 test('a producer that states its id gets a new one; half a statement is refused', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   const first = await ask(api, 3, plain)
   const { producerId, producerEpoch } = first
   const second = await ask(api, 3, { ...plain, producerId, producerEpoch })
@@ -57,7 +57,7 @@ test('a producer that states its id gets a new one; half a statement is refused'
 })
 
 test('a transactional producer that states what it is goes on; one that was replaced is told so as its client knows it', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const init = (version: number, more = {}) =>
     answerTo(broker, broker.ask(api, version, { ...plain, transactionalId: 'tx', ...more }))
   const { producerId } = await init(4)

@@ -23,7 +23,7 @@ const api = apis.joinGroup
 
 for (const version of versionsOf(api.request)) {
   test(`JoinGroup ${version}: who comes alone leads at once`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     let memberId = ''
     if (version >= 4) {
       const first = await answerTo(broker, joinOnce(broker, {}, version))
@@ -47,13 +47,13 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`JoinGroup ${version} does not let anybody into a group of the broker's own`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const answer = await answerTo(broker, joinOnce(broker, { groupId: 'text' }, version))
     assert.equal(errorIn(answer), 'INVALID_GROUP_ID')
   })
 
   test(`JoinGroup ${version} that is refused names no protocol`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const answer = await answerTo(broker, joinOnce(broker, { sessionTimeoutMs: 5_999 }, version))
     assert.equal(errorIn(answer), 'INVALID_SESSION_TIMEOUT')
     assert.equal(answer.protocolName, version >= 7 ? null : '')
@@ -63,7 +63,7 @@ for (const version of versionsOf(api.request)) {
 
 for (const version of [0, 3, 4, 9]) {
   test(`JoinGroup ${version} of a second member is held until the first has come again`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [first] = await stableGroup(broker)
     const memberId = version >= 4 ? await newMemberId(broker) : ''
     const second = joinOnce(broker, { memberId }, version)
@@ -82,7 +82,7 @@ for (const version of [0, 3, 4, 9]) {
 }
 
 test('JoinGroup 0 has no time for the rebalance of its own: the session is as long', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const { memberId, generationId } = await answerTo(broker, joinOnce(broker, { sessionTimeoutMs: 8_000 }, 0))
   await answerTo(broker, sync(broker, { memberId, generationId }, assignAll([memberId])))
   const second = joinOnce(broker, { sessionTimeoutMs: 8_000 }, 0)
@@ -94,7 +94,7 @@ test('JoinGroup 0 has no time for the rebalance of its own: the session is as lo
 })
 
 test('pitfall 11: from version 5 on, a static member keeps its place and fences its double', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const groupInstanceId = 'one'
   const first = await answerTo(broker, joinOnce(broker, { groupInstanceId }, 5))
   assert.equal(errorIn(first), 'NONE', 'it is not told its id first')
@@ -112,7 +112,7 @@ test('pitfall 11: from version 5 on, a static member keeps its place and fences 
 })
 
 test('what does not fit is refused, each with its own error, and the group stays as it is', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const members = await stableGroup(broker, 2)
   const before = await described(broker)
   const error = async (more: Parameters<typeof joinOnce>[1]) => errorIn(await answerTo(broker, joinOnce(broker, more)))
@@ -131,7 +131,7 @@ test('what does not fit is refused, each with its own error, and the group stays
 })
 
 test('a group has as many members as group.max.size says', async () => {
-  const broker = testBroker({ 'group.max.size': '2' })
+  const broker = await testBroker({ 'group.max.size': '2' })
   await stableGroup(broker, 2)
   const before = await described(broker)
   assert.equal(errorIn(await answerTo(broker, joinOnce(broker, { groupInstanceId: 'x' }))), 'GROUP_MAX_SIZE_REACHED')
@@ -140,7 +140,7 @@ test('a group has as many members as group.max.size says', async () => {
 })
 
 test('a subscription that no consumer would write is kept as it is: the broker does not have to understand it', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const garbage = [Buffer.alloc(0), Buffer.from([0]), Buffer.from('ffff7fffffff', 'hex'), Buffer.alloc(5_000, 0xff)]
   for (const [i, metadata] of garbage.entries()) {
     const group = { groupId: `g${i}`, protocols: [{ name: 'range', metadata }] }
@@ -153,7 +153,7 @@ test('a subscription that no consumer would write is kept as it is: the broker d
 })
 
 test('what a group keeps does not lie in the frame it came in', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const memberId = await newMemberId(broker)
   const request = {
     groupId: 'g',
@@ -171,7 +171,7 @@ test('what a group keeps does not lie in the frame it came in', async () => {
 })
 
 test('ten thousand members join one group: fast, and each has its place', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const count = 10_000
   await answerTo(broker, broker.ask(apis.findCoordinator, 3, { key: 'g' }))
   const beganMs = cpuMs()

@@ -20,7 +20,7 @@ async function leave(broker: TestBroker, members: readonly Leaving[], version = 
 
 for (const version of versionsOf(api.request).filter(version => version < 3)) {
   test(`LeaveGroup ${version} has one member, whose outcome is the answer's`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [member, other] = await stableGroup(broker, 2)
     const error = async (memberId: string, groupId = 'g') =>
       errorIn(await answerTo(broker, broker.ask(api, version, { groupId, memberId })))
@@ -35,7 +35,7 @@ for (const version of versionsOf(api.request).filter(version => version < 3)) {
 
 for (const version of versionsOf(api.request).filter(version => version >= 3)) {
   test(`LeaveGroup ${version} lets many go, each with an outcome of its own`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [a, b] = (await stableGroup(broker, 3)).map(({ memberId }) => ({ memberId })) as [Leaving, Leaving, Leaving]
     const groupInstanceId = 'one'
     const asked = [a, { memberId: 'nobody' }, b, a, { memberId: '', groupInstanceId }]
@@ -52,7 +52,7 @@ for (const version of versionsOf(api.request).filter(version => version >= 3)) {
 }
 
 test('pitfall 11: a static member leaves by its instance id; another id with that instance is fenced', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const groupInstanceId = 'one'
   const { memberId } = await answerTo(broker, joinOnce(broker, { groupInstanceId }))
   const asked = broker.ask(api, 3, {

@@ -16,8 +16,8 @@ async function list(broker: TestBroker, version = 5, more: object = {}) {
 
 /** A stable group, one that somebody committed to, and one in the middle of a rebalance. */
 async function threeGroups(access?: Access): Promise<TestBroker> {
-  const broker = testBroker({}, access)
-  broker.storage.add('t')
+  const broker = await testBroker({}, access)
+  await broker.storage.add('t')
   await stableGroup(broker)
   await commit(broker, [1], { groupId: 'simple' })
   await answerTo(broker, joinOnce(broker, { groupId: 'busy', groupInstanceId: 'i', protocolType: 'connect' }))
@@ -38,7 +38,7 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('no groups, an empty list', async () => {
-  assert.deepEqual(await list(testBroker(), 0), [])
+  assert.deepEqual(await list(await testBroker(), 0), [])
 })
 
 test('ListGroups 4 and later by state, 5 by type: in any case, and nothing has an unknown one', async () => {
@@ -58,14 +58,14 @@ test('who may not look at the cluster sees the groups that it may look at', asyn
   const access: Access = {
     check: (_principal, { resource }, name) => resource === 'topic' || (resource === 'group' && name !== 'simple'),
   }
-  const broker = testBroker({}, access)
+  const broker = await testBroker({}, access)
   await stableGroup(broker)
   await answerTo(broker, joinOnce(broker, { groupId: 'other', groupInstanceId: 'i' }))
   assert.deepEqual(
     (await list(broker)).map(({ groupId }) => groupId),
     ['g', 'other'],
   )
-  const nothing = testBroker(
+  const nothing = await testBroker(
     {},
     { check: (_principal, { resource, operation }) => resource === 'group' && operation === 'READ' },
   )

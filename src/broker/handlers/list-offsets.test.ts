@@ -6,16 +6,17 @@ import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
-import { batchOf, otherNode, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import { batchOf, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const api = apis.listOffsets
 const start = Date.UTC(2026, 0, 1)
 
 /** A partition with the records of three batches, at offsets 0-1, 2-3 and 4, of which the third has the highest time. */
 async function filled(): Promise<TestBroker> {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t')
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t')
   partitions[0]!.leaderEpoch = 3 as LeaderEpoch
+  partitions[0]!.epochs = [{ epoch: 3, start: 0 }]
   for (const times of [[10, 20], [40, 30], [25]]) {
     const records = batchOf(times.map(time => ({ value: 'x', timestampMs: start + time })))
     const partitionData = [{ index: 0, records }]
@@ -75,21 +76,23 @@ test('pitfall 3: the version with old semantics is not served', () => {
 test('what is not durable yet is not listed', async () => {
   const broker = await filled()
   const partition = broker.storage.topicByName('t')!.partitions[0]!
-  partition.hold()
+  broker.storage.stallDisk()
   const records = batchOf([{ value: 'later', timestampMs: start + 99 }])
   void broker.ask(apis.produce, 9, {
     acks: 1,
     timeoutMs: 1,
     topicData: [{ name: 't', partitionData: [{ index: 0, records }] }],
   })
+  await settle()
+  assert.equal(partition.logEndOffset, 6)
   assert.deepEqual(await list(broker, 7, listOffsetsTimes.latest), ['NONE', 5, -1, 3])
   assert.deepEqual(await list(broker, 7, start + 50), ['NONE', -1, -1, -1])
   assert.deepEqual(await list(broker, 7, listOffsetsTimes.maxTimestamp), ['NONE', 2, start + 40, 3])
 })
 
 test('an empty partition has offset 0 at both ends and no record at any time', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   assert.deepEqual(await list(broker, 7, listOffsetsTimes.earliest), ['NONE', 0, -1, 0])
   assert.deepEqual(await list(broker, 7, listOffsetsTimes.latest), ['NONE', 0, -1, 0])
   assert.deepEqual(await list(broker, 7, 0), ['NONE', -1, -1, -1])
@@ -137,7 +140,7 @@ test("a client's leader epoch must be ours", async () => {
 test('each partition has an error of its own', async () => {
   const broker = await filled()
   const { ask, storage } = broker
-  storage.add('elsewhere').partitions[0]!.leader = otherNode
+  ;(await storage.add('elsewhere')).partitions[0]!.leader = otherNode
   const asked = (partitionIndex: number) => ({ partitionIndex, timestamp: -1 })
   const answer = await ask(api, 7, {
     replicaId: -1,

@@ -7,8 +7,8 @@ import { TransactionClient } from '../testing/transaction-client.ts'
 
 /** One that runs, `orders-1`, and one that does nothing, `bills`. */
 async function two() {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const running = new TransactionClient(broker, 'orders-1')
   const identity = await running.init()
   await running.add(identity, { t: [0] })

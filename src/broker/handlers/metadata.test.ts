@@ -16,13 +16,13 @@ async function topicsOf({ ask }: TestBroker, version: number, topics: { name: st
 
 for (const version of versionsOf(api.request)) {
   test(`Metadata ${version} tells the node, the cluster and a topic with its partitions`, async () => {
-    const { ask, storage } = testBroker({ 'broker.rack': 'cellar' })
-    const { id, partitions } = storage.add('t', 2)
+    const { ask, storage } = await testBroker({ 'broker.rack': 'cellar' })
+    const { id, partitions } = await storage.add('t', 2)
     partitions[1]!.leaderEpoch = 4 as LeaderEpoch
     const answer = await ask(api, version, { topics: named('t') })
     const rack = version >= 1 ? 'cellar' : null
     assert.deepEqual(answer.brokers, [{ nodeId: 1, host: 'broker.example', port: 19092, rack }])
-    assert.equal(answer.clusterId, version >= 2 ? 'testing-cluster-00000A' : null)
+    assert.equal(answer.clusterId, version >= 2 ? storage.clusterId : null)
     assert.equal(answer.controllerId, version >= 1 ? 1 : -1)
     assert.equal(answer.errorCode, 0)
     const partition = { errorCode: 0, leaderId: 1, replicaNodes: [1], isrNodes: [1], offlineReplicas: [] }
@@ -43,9 +43,9 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`Q10 Metadata ${version}: which list of topics asks for all`, async () => {
-    const broker = testBroker()
-    broker.storage.add('b')
-    broker.storage.add('a')
+    const broker = await testBroker()
+    await broker.storage.add('b')
+    await broker.storage.add('a')
     const none = (await topicsOf(broker, version, [])).map(({ name }) => name)
     assert.deepEqual(none, version === 0 ? ['a', 'b'] : [])
     if (version === 0) return
@@ -54,7 +54,7 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`pitfall 30: Metadata ${version} makes a topic on its first mention, and answers with its leader`, async () => {
-    const { ask, storage } = testBroker({ 'num.partitions': '3' })
+    const { ask, storage } = await testBroker({ 'num.partitions': '3' })
     const answer = await ask(api, version, { topics: named('new') })
     assert.equal(errorIn(answer.topics[0]), 'NONE')
     assert.deepEqual(
@@ -67,8 +67,8 @@ for (const version of versionsOf(api.request)) {
 
   test(`Q7 Metadata ${version}: a topic id in a request`, async () => {
     if (version < 10) return
-    const { ask, storage } = testBroker()
-    const { id } = storage.add('t')
+    const { ask, storage } = await testBroker()
+    const { id } = await storage.add('t')
     const unknown = 'b'.repeat(32) as TopicId
     const answer = await ask(api, version, {
       topics: [
@@ -95,7 +95,7 @@ for (const version of versionsOf(api.request)) {
 
 test('a topic is made only when both the client and the broker allow it', async () => {
   const ask = async (set: Record<string, string>, allowAutoTopicCreation: boolean) => {
-    const broker = testBroker(set)
+    const broker = await testBroker(set)
     const answer = await broker.ask(api, 12, { topics: named('new'), allowAutoTopicCreation })
     return [errorIn(answer.topics[0]), broker.storage.created.length]
   }
@@ -105,8 +105,8 @@ test('a topic is made only when both the client and the broker allow it', async 
 })
 
 test('Q11 a bad name is told as such, and never becomes a topic', async () => {
-  const broker = testBroker()
-  broker.storage.add('a_b')
+  const broker = await testBroker()
+  await broker.storage.add('a_b')
   const bad = ['', '.', '..', '../../etc/passwd', 'a/b', '%2e', 'nul\0', 'x'.repeat(250), 'a.b', '__cluster_metadata']
   for (const topic of await topicsOf(broker, 12, named(...bad))) {
     assert.equal(errorIn(topic), 'INVALID_TOPIC_EXCEPTION', String(topic.name))
@@ -120,7 +120,7 @@ test('Q11 a bad name is told as such, and never becomes a topic', async () => {
 })
 
 test('pitfall 31: whoever mentions a new topic at the same time gets the same topic', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
   const answers = [topicsOf(broker, 12, named('new')), topicsOf(broker, 12, named('new'))]
@@ -133,7 +133,7 @@ test('pitfall 31: whoever mentions a new topic at the same time gets the same to
 })
 
 test('Q11, pitfall 31: a topic that is not ready in time is told as unknown, which every client asks again', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
   const answer = topicsOf(broker, 12, named('new'))
@@ -146,18 +146,18 @@ test('Q11, pitfall 31: a topic that is not ready in time is told as unknown, whi
 })
 
 test('a topic that another node made meanwhile is the answer', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
   const answer = topicsOf(broker, 12, named('new'))
   await broker.clock.run(1)
-  broker.storage.add('new', 7)
+  await broker.storage.add('new', 7)
   resolve()
   assert.equal((await answer)[0]?.partitions.length, 7)
 })
 
 test('a refusal that cannot come right is told, one that may is not', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   broker.storage.createRefusal = { error: 'INVALID_REPLICATION_FACTOR', message: 'too many' }
   assert.equal(errorIn((await topicsOf(broker, 12, named('new')))[0]), 'INVALID_REPLICATION_FACTOR')
   broker.storage.createRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'disk full' }
@@ -165,7 +165,7 @@ test('a refusal that cannot come right is told, one that may is not', async () =
 })
 
 test('a topic named twice is answered once', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const topics = await topicsOf(broker, 12, named('a', 'b', 'a'))
   assert.deepEqual(
     topics.map(({ name }) => name),
@@ -174,7 +174,7 @@ test('a topic named twice is answered once', async () => {
 })
 
 test('one request makes at most a thousand topics; the rest is to be asked again', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const names = Array.from({ length: 1_002 }, (_, i) => `t${i}`)
   const topics = await topicsOf(broker, 12, named(...names))
   assert.equal(topics.filter(topic => errorIn(topic) === 'NONE').length, 1_000)
@@ -182,8 +182,8 @@ test('one request makes at most a thousand topics; the rest is to be asked again
 })
 
 test('Q16 authorised operations are told when asked for', async () => {
-  const { ask, storage } = testBroker()
-  storage.add('t')
+  const { ask, storage } = await testBroker()
+  await storage.add('t')
   const request: Partial<MetadataRequest> = { includeTopicAuthorizedOperations: true }
   // Of a topic that does not exist, too, and of one that never can.
   const more = { ...request, allowAutoTopicCreation: false, includeClusterAuthorizedOperations: true }
@@ -194,8 +194,8 @@ test('Q16 authorised operations are told when asked for', async () => {
 })
 
 test('a partition without a leader is told as such', async () => {
-  const { ask, storage } = testBroker()
-  storage.add('t').partitions[0]!.leader = -1 as NodeId
+  const { ask, storage } = await testBroker()
+  ;(await storage.add('t')).partitions[0]!.leader = -1 as NodeId
   const answer = await ask(api, 12, { topics: named('t') })
   assert.equal(errorIn(answer.topics[0]?.partitions[0]), 'LEADER_NOT_AVAILABLE')
 })
@@ -205,7 +205,7 @@ for (const [name, config] of [
   ['__transaction_state', 'transaction.state.log.num.partitions'],
 ] as const) {
   test(`Metadata creates ${name} with the settings of its coordinator, where topics are created automatically`, async () => {
-    const broker = testBroker({ [config]: '7' })
+    const broker = await testBroker({ [config]: '7' })
     const ask = async (allowAutoTopicCreation: boolean) => {
       const { topics } = await answerTo(broker, broker.ask(api, 12, { topics: named(name), allowAutoTopicCreation }))
       return topics.map(topic => [errorIn(topic), topic.isInternal, topic.partitions.length])

@@ -25,8 +25,8 @@ const at = (partitionIndex: number, committedOffset = 5) => ({
 
 for (const version of versionsOf(api.request)) {
   test(`OffsetCommit ${version} answers each partition by itself`, async () => {
-    const broker = testBroker()
-    const { id } = broker.storage.add('t', 2)
+    const broker = await testBroker()
+    const { id } = await broker.storage.add('t', 2)
     const unknown = '9'.repeat(32) as typeof id
     const named = (name: string, topicId: typeof id) => (version >= 10 ? { topicId } : { name })
     const tooLong = { ...at(1), committedMetadata: 'm'.repeat(4_097) }
@@ -50,8 +50,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`pitfall 6: OffsetCommit ${version} of members and of others`, async () => {
-    const broker = testBroker()
-    const { id } = broker.storage.add('t')
+    const broker = await testBroker()
+    const { id } = await broker.storage.add('t')
     const topics = [{ ...(version >= 10 ? { topicId: id } : { name: 't' }), partitions: [at(0)] }]
     const error = async (more: Partial<Request>) =>
       (await errorsOf(broker, version, { groupId: 'g', memberId: '', topics, ...more }))[0]?.[0]
@@ -69,8 +69,8 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('pitfall 6: until the assignment is there, a member cannot commit', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const memberId = await newMemberId(broker)
   const { generationId } = await answerTo(broker, joinOnce(broker, { memberId }))
   const errors = await commit(broker, [1], { memberId, generationIdOrMemberEpoch: generationId })
@@ -78,21 +78,21 @@ test('pitfall 6: until the assignment is there, a member cannot commit', async (
 })
 
 test('offsets at the ends of what there is come back as they were', async () => {
-  const broker = testBroker()
-  broker.storage.add('t', 2)
+  const broker = await testBroker()
+  await broker.storage.add('t', 2)
   assert.deepEqual(await commit(broker, [0, Number.MAX_SAFE_INTEGER]), ['NONE', 'NONE'])
   assert.deepEqual(await committed(broker), [0, Number.MAX_SAFE_INTEGER])
 })
 
 test('a commit of nothing is answered with nothing', async () => {
-  assert.deepEqual(await commit(testBroker(), [], { topics: [] }), [])
+  assert.deepEqual(await commit(await testBroker(), [], { topics: [] }), [])
 })
 
 test('who may not read a topic commits nothing for it, and the rest', async () => {
   const access: Access = { check: (_principal, rule, name) => rule.resource !== 'topic' || name !== 'secret' }
-  const broker = testBroker({}, access)
-  broker.storage.add('t')
-  broker.storage.add('secret')
+  const broker = await testBroker({}, access)
+  await broker.storage.add('t')
+  await broker.storage.add('secret')
   const partitions = [at(0)]
   const topics = [
     { name: 'secret', partitions },
@@ -102,11 +102,11 @@ test('who may not read a topic commits nothing for it, and the rest', async () =
 })
 
 test('pitfall 46: what was committed for a deleted topic is not found for a new one of its name', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   assert.deepEqual(await commit(broker, [5]), ['NONE'])
   await answerTo(broker, broker.ask(apis.deleteTopics, 5, { topicNames: ['t'], timeoutMs: 1_000 }))
   await broker.clock.run(10)
-  broker.storage.add('t')
+  await broker.storage.add('t')
   assert.deepEqual(await committed(broker), [])
 })

@@ -23,9 +23,9 @@ async function remove(broker: TestBroker, topics: Readonly<Record<string, readon
 
 test('OffsetDelete answers each partition by itself', async () => {
   const access: Access = { check: (_principal, { resource }, name) => resource !== 'topic' || name !== 'secret' }
-  const broker = testBroker({}, access)
-  broker.storage.add('t', 3)
-  broker.storage.add('secret')
+  const broker = await testBroker({}, access)
+  await broker.storage.add('t', 3)
+  await broker.storage.add('secret')
   await commit(broker, [1, 2, 3])
   assert.deepEqual(await remove(broker, { t: [0, 9, 2, 0], nothing: [0], secret: [0, 1] }), {
     error: 'NONE',
@@ -39,9 +39,9 @@ test('OffsetDelete answers each partition by itself', async () => {
 })
 
 test('pitfall 45: the offsets of a topic that members are subscribed to stay', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
-  broker.storage.add('u')
+  const broker = await testBroker()
+  await broker.storage.add('t')
+  await broker.storage.add('u')
   const [member] = await stableGroup(broker)
   const { memberId, generationId: generationIdOrMemberEpoch } = member!
   await commit(broker, [1], { memberId, generationIdOrMemberEpoch })
@@ -53,8 +53,8 @@ test('pitfall 45: the offsets of a topic that members are subscribed to stay', a
 })
 
 test('a group that is not there, that has no name, or whose members are no consumers', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   assert.deepEqual(await remove(broker, { t: [0] }), { error: 'GROUP_ID_NOT_FOUND', errors: [] })
   assert.deepEqual(await remove(broker, {}), { error: 'GROUP_ID_NOT_FOUND', errors: [] })
   assert.deepEqual(await remove(broker, { t: [0] }, ''), { error: 'INVALID_GROUP_ID', errors: [] })

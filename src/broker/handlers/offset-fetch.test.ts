@@ -12,8 +12,8 @@ const api = apis.offsetFetch
 
 /** A broker with a topic `t` of three partitions; a group has committed for the first two. */
 async function withCommits(access?: Access): Promise<{ broker: TestBroker; id: TopicId }> {
-  const broker = testBroker({}, access)
-  const { id } = broker.storage.add('t', 3)
+  const broker = await testBroker({}, access)
+  const { id } = await broker.storage.add('t', 3)
   const partitions = [
     { partitionIndex: 0, committedOffset: 5, committedLeaderEpoch: 3, committedMetadata: 'five' },
     { partitionIndex: 1, committedOffset: 7, committedLeaderEpoch: -1, committedMetadata: null },

@@ -9,8 +9,8 @@ const api = apis.offsetForLeaderEpoch
 
 /** A partition whose epochs 2 and 4 are past, 5 is current, with eight records. */
 async function withEpochs(): Promise<TestBroker> {
-  const kafka = testBroker()
-  const partition = kafka.storage.add('t', 2).partitions[0]!
+  const kafka = await testBroker()
+  const partition = (await kafka.storage.add('t', 2)).partitions[0]!
   partition.leaderEpoch = 5 as LeaderEpoch
   partition.epochs = [
     { epoch: 2, start: 0 },

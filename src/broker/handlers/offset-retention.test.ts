@@ -9,8 +9,8 @@ import { testBroker } from '../testing/test-broker.ts'
 const dayMs = 86_400_000
 
 test('pitfall 13: the retention of offsets begins when the group is empty, however old the commits are', async () => {
-  const broker = testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
-  broker.storage.add('t')
+  const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
+  await broker.storage.add('t')
   const [member] = await stableGroup(broker, 1, { sessionTimeoutMs: 1_800_000 })
   const { memberId, generationId } = member!
   await commit(broker, [7], { memberId, generationIdOrMemberEpoch: generationId })
@@ -29,8 +29,8 @@ test('pitfall 13: the retention of offsets begins when the group is empty, howev
 })
 
 test('what is committed of a group that has had members is kept from then on', async () => {
-  const broker = testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
-  broker.storage.add('t', 2)
+  const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
+  await broker.storage.add('t', 2)
   const [member] = await stableGroup(broker)
   const { memberId, generationId } = member!
   await commit(broker, [7, 7], { memberId, generationIdOrMemberEpoch: generationId })
@@ -46,8 +46,8 @@ test('what is committed of a group that has had members is kept from then on', a
 })
 
 test("what the broker's own groups committed stays, however long nobody asks for it", async () => {
-  const broker = testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
-  broker.storage.add('t')
+  const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
+  await broker.storage.add('t')
   const door = broker.broker.door('User:a')
   const place = async (group: string) => {
     const done = await answerTo(broker, door.committed(group, 't'))

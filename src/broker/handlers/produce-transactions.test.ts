@@ -27,8 +27,8 @@ async function produce(
 }
 
 async function begun() {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const client = new TransactionClient(broker)
   return { broker, client, producer: await client.init() }
 }

@@ -38,8 +38,8 @@ async function produce({ ask }: TestBroker, name: string, records: Rope | null, 
 for (const version of versionsOf(api.request)) {
   for (const acks of [1, -1]) {
     test(`Produce ${version} with acks=${acks} appends a batch and tells its offset`, async () => {
-      const broker = testBroker()
-      const { id, partitions } = broker.storage.add('t', 2)
+      const broker = await testBroker()
+      const { id, partitions } = await broker.storage.add('t', 2)
       partitions[1]!.logStartOffset = offset(0)
       const options = { version, acks, index: 1, topicId: version >= 13 ? id : noTopicId }
       await produce(broker, 't', batchOf(['a', 'b']), options)
@@ -64,8 +64,8 @@ for (const version of versionsOf(api.request)) {
   }
 
   test(`Q15 Produce ${version} with acks=0 is not answered, and closes the connection when something is wrong`, async () => {
-    const broker = testBroker()
-    const { id, partitions } = broker.storage.add('t')
+    const broker = await testBroker()
+    const { id, partitions } = await broker.storage.add('t')
     const options = { version, acks: 0, topicId: version >= 13 ? id : noTopicId }
     await broker.tell(api, version, requestFor('t', [batchOf(['a'])], options))
     assert.equal(partitions[0]!.batches.length, 1)
@@ -76,8 +76,8 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`Produce ${version} refuses a transactional batch without a transactional id, and of nobody's`, async () => {
-    const broker = testBroker()
-    const { id, partitions } = broker.storage.add('t')
+    const broker = await testBroker()
+    const { id, partitions } = await broker.storage.add('t')
     const options = { version, topicId: version >= 13 ? id : noTopicId }
     const batch = () => batchOf(['a'], { transactional: true, producerId: 1, producerEpoch: 0, baseSequence: 0 })
     const nameless = await produce(broker, 't', batch(), options)
@@ -89,25 +89,25 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('Q7 Produce 13 goes by topic id alone', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const answer = await produce(broker, 't', batchOf(['a']), { version: 13, topicId: 'b'.repeat(32) as TopicId })
   assert.equal(errorIn(answer), 'UNKNOWN_TOPIC_ID')
 })
 
 test('acks other than -1, 0 and 1 are refused', async () => {
   for (const acks of [2, -2]) {
-    const broker = testBroker()
-    const { partitions } = broker.storage.add('t')
+    const broker = await testBroker()
+    const { partitions } = await broker.storage.add('t')
     assert.equal(errorIn(await produce(broker, 't', batchOf(['a']), { acks })), 'INVALID_REQUIRED_ACKS')
     assert.equal(partitions[0]!.batches.length, 0)
   }
 })
 
 test('each partition has an outcome of its own', async () => {
-  const { ask, storage } = testBroker()
-  storage.add('t')
-  storage.add('elsewhere').partitions[0]!.leader = otherNode
+  const { ask, storage } = await testBroker()
+  await storage.add('t')
+  ;(await storage.add('elsewhere')).partitions[0]!.leader = otherNode
   const data = (index: number) => ({ index, records: batchOf(['a']) })
   const { responses } = await ask(api, 9, {
     acks: -1,
@@ -124,8 +124,8 @@ test('each partition has an outcome of its own', async () => {
 })
 
 test('a partition named twice gets both batches, in order', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const answer = await broker.ask(api, 9, requestFor('t', [batchOf(['a', 'b']), batchOf(['c'])]))
   assert.deepEqual(
     answer.responses[0]!.partitionResponses.map(({ baseOffset }) => baseOffset),
@@ -134,8 +134,8 @@ test('a partition named twice gets both batches, in order', async () => {
 })
 
 test('Q15 requests handed in without waiting get their offsets in that order', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t')
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t')
   partitions[0]!.hold()
   const answers = ['a', 'b', 'c'].map(value => produce(broker, 't', batchOf([value])))
   assert.equal(partitions[0]!.batches.length, 3, 'appended before anything was waited for')
@@ -147,8 +147,8 @@ test('Q15 requests handed in without waiting get their offsets in that order', a
 })
 
 test('an append that is not durable in time is told as such; the outcome is open', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t', 2)
   partitions[1]!.hold()
   const data = (index: number) => ({ index, records: batchOf(['a']) })
   const topicData = [{ name: 't', partitionData: [data(0), data(1)] }]
@@ -162,8 +162,8 @@ test('an append that is not durable in time is told as such; the outcome is open
 })
 
 test('a client that allows no time still waits for a sync, and none waits longer than five minutes', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t')
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t')
   partitions[0]!.hold()
   const hasty = produce(broker, 't', batchOf(['a']), { timeoutMs: 0 })
   await broker.clock.run(900)
@@ -177,21 +177,21 @@ test('a client that allows no time still waits for a sync, and none waits longer
 })
 
 test('pitfall 47: a topic with LogAppendTime answers with the time, and the batch has it under a right checksum', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t', 1, { timestampType: 'LogAppendTime' })
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t', 1, { 'message.timestamp.type': 'LogAppendTime' })
   await broker.clock.run(5)
   const answer = await produce(broker, 't', batchOf(['a'], { baseTimestamp: 1 }))
   assert.deepEqual([errorIn(answer), answer.logAppendTimeMs], ['NONE', start + 5])
-  const { bytes } = partitions[0]!.batches[0]!
+  const { records: bytes } = await partitions[0]!.read({ from: offset(0), bytesMax: 1_000, minOne: true })
   const header = readBatchHeaderOfRope(bytes)!
   assert.equal(header.maxTimestamp, start + 5)
   assert.ok(batchCrcMatches(bytes, header))
 })
 
 test('pitfall 22: max.message.bytes of the topic bounds the batch as it is on the wire', async () => {
-  const broker = testBroker({ 'message.max.bytes': '2000' })
-  broker.storage.add('t')
-  broker.storage.add('small', 1, { maxMessageBytes: 100 })
+  const broker = await testBroker({ 'message.max.bytes': '2000' })
+  await broker.storage.add('t')
+  await broker.storage.add('small', 1, { 'max.message.bytes': '100' })
   const batch = () => batchOf(['x'.repeat(100)])
   assert.equal(errorIn(await produce(broker, 't', batch())), 'NONE')
   assert.equal(errorIn(await produce(broker, 'small', batch())), 'MESSAGE_TOO_LARGE')
@@ -199,14 +199,14 @@ test('pitfall 22: max.message.bytes of the topic bounds the batch as it is on th
 })
 
 test('a batch larger than a segment is refused', async () => {
-  const broker = testBroker()
-  broker.storage.add('t', 1, { segmentBytes: 200 })
+  const broker = await testBroker()
+  await broker.storage.add('t', 1, { 'segment.bytes': '200' })
   assert.equal(errorIn(await produce(broker, 't', batchOf(['x'.repeat(300)]))), 'RECORD_LIST_TOO_LARGE')
 })
 
 test('pitfall 25: records with a bad time are pointed out from version 8 on', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const batch = () => batchOf(['now', { value: 'late', timestampMs: start + 3_600_001 }, 'now'])
   const told = await produce(broker, 't', batch(), { version: 8 })
   assert.equal(errorIn(told), 'INVALID_TIMESTAMP')
@@ -221,8 +221,8 @@ test('pitfall 25: records with a bad time are pointed out from version 8 on', as
 })
 
 test('pitfall 25: no more than a hundred records are pointed out', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const batch = batchOf(
     Array.from({ length: 500 }, () => 'x'),
     { baseTimestamp: start + 10_000_000 },
@@ -231,8 +231,8 @@ test('pitfall 25: no more than a hundred records are pointed out', async () => {
 })
 
 test('timestamps within the bounds of the topic are taken', async () => {
-  const broker = testBroker()
-  broker.storage.add('t', 1, { timestampBeforeMaxMs: 1_000 })
+  const broker = await testBroker()
+  await broker.storage.add('t', 1, { 'message.timestamp.before.max.ms': '1000' })
   const at = async (baseTimestamp: number) => errorIn(await produce(broker, 't', batchOf(['a'], { baseTimestamp })))
   assert.equal(await at(start - 1_000), 'NONE')
   assert.equal(await at(start - 1_001), 'INVALID_TIMESTAMP')
@@ -240,8 +240,8 @@ test('timestamps within the bounds of the topic are taken', async () => {
 })
 
 test('a batch that is damaged, lies or is of another time is refused with its error', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t')
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t')
   const changed = (change: (batch: Buffer) => void, seal = true) => {
     const batch = flattenRope(batchOf(['a', 'b']))
     change(batch)
@@ -275,16 +275,16 @@ test('a batch that is damaged, lies or is of another time is refused with its er
 })
 
 test('zstd is taken from version 7 on', async () => {
-  const broker = testBroker()
-  broker.storage.add('t')
+  const broker = await testBroker()
+  await broker.storage.add('t')
   const batch = () => batchOf(['a'], { compression: { codec: 'zstd', compress: zstdCompressSync } })
   assert.equal(errorIn(await produce(broker, 't', batch(), { version: 6 })), 'UNSUPPORTED_COMPRESSION_TYPE')
   assert.equal(errorIn(await produce(broker, 't', batch(), { version: 7 })), 'NONE')
 })
 
 test('what the log refuses is passed on with its sentence', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t')
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t')
   for (const error of ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_PRODUCER_EPOCH', 'KAFKA_STORAGE_ERROR'] as const) {
     partitions[0]!.appendRefusal = { error, message: `because of ${error}` }
     const answer = await produce(broker, 't', batchOf(['a']))
@@ -293,8 +293,8 @@ test('what the log refuses is passed on with its sentence', async () => {
 })
 
 test('an append that throws fails its partition alone; a broken invariant stops everything', async () => {
-  const broker = testBroker()
-  const { partitions } = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const { partitions } = await broker.storage.add('t', 2)
   const data = (index: number) => ({ index, records: batchOf(['a']) })
   const request = {
     acks: -1,
@@ -309,9 +309,9 @@ test('an append that throws fails its partition alone; a broken invariant stops 
 })
 
 test("clients do not write to brokers' own topics", async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   for (const name of ['__consumer_offsets', '__transaction_state']) {
-    const { partitions } = broker.storage.add(name)
+    const { partitions } = await broker.storage.add(name)
     assert.equal(errorIn(await produce(broker, name, batchOf(['a']))), 'INVALID_TOPIC_EXCEPTION')
     assert.equal(partitions[0]?.batches.length, 0)
   }
@@ -319,8 +319,8 @@ test("clients do not write to brokers' own topics", async () => {
 
 for (const version of versionsOf(api.request)) {
   test(`pitfall 25: Produce ${version} says which records a batch was refused for, from version 8 on`, async () => {
-    const broker = testBroker()
-    const { id, partitions } = broker.storage.add('t')
+    const broker = await testBroker()
+    const { id, partitions } = await broker.storage.add('t')
     const recordErrors = [
       { batchIndex: 1, batchIndexErrorMessage: 'no key' },
       { batchIndex: 3, batchIndexErrorMessage: 'no key either' },
@@ -336,8 +336,8 @@ for (const version of versionsOf(api.request)) {
 
 test('Produce without records is no acknowledgement where a client may have taken one node for another', async () => {
   const nothing = { acks: -1, timeoutMs: 1_000, topicData: [] }
-  assert.deepEqual((await testBroker().ask(api, 7, nothing)).responses, [])
-  const one = testBroker()
+  assert.deepEqual((await (await testBroker()).ask(api, 7, nothing)).responses, [])
+  const one = await testBroker()
   const [self] = one.storage.nodes() as [ClusterNode]
   one.storage.nodes = () => [self, { ...self, nodeId: otherNode }]
   await assert.rejects(one.ask(api, 7, nothing), ProtocolError)

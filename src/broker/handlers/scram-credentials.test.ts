@@ -9,8 +9,8 @@ const anyPassword: Buffer = Buffer.alloc(32, 1)
 const ofAlice = { name: 'alice', mechanism: 1, iterations: 4096, salt, saltedPassword: anyPassword }
 
 /** A super user's requests: rules hold from the first user on. */
-function world() {
-  const { ask, storage } = testBroker()
+async function world() {
+  const { ask, storage } = await testBroker()
   const from = { principal: 'User:alice' }
   const alter = async (
     upsertions: readonly (typeof ofAlice)[],
@@ -28,7 +28,7 @@ function world() {
 }
 
 test('what is kept of a password is what a login is checked by, and nobody is told it', async () => {
-  const { storage, alter, describe } = world()
+  const { storage, alter, describe } = await world()
   const how = { salt, iterations: 4096 }
   const saltedPassword = await saltPassword('SCRAM-SHA-256', 'secret', how)
   assert.deepEqual(await alter([{ ...ofAlice, saltedPassword }]), ['alice NONE'])
@@ -38,7 +38,7 @@ test('what is kept of a password is what a login is checked by, and nobody is to
 })
 
 test('users change one by one, and what is wrong with one keeps no other from changing', async () => {
-  const { alter, describe } = world()
+  const { alter, describe } = await world()
   await alter([ofAlice])
   const bad = { ...ofAlice, name: 'b' }
   assert.deepEqual(
@@ -71,7 +71,7 @@ test('users change one by one, and what is wrong with one keeps no other from ch
 })
 
 test('the last super user stays', async () => {
-  const { alter } = world()
+  const { alter } = await world()
   await alter([ofAlice])
   assert.deepEqual(await alter([], [{ name: 'alice', mechanism: 1 }]), ['alice INVALID_REQUEST'])
 })

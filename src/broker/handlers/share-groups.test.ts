@@ -8,9 +8,9 @@ import { own, restart, shareHeartbeat } from '../testing/share-group-client.ts'
 import { batchOf, errorIn, type TestClient, testBroker } from '../testing/test-broker.ts'
 import { passing, TestCluster } from '../testing/test-cluster.ts'
 
-function scene(access?: Access) {
-  const node = testBroker({ 'offsets.topic.num.partitions': '1' }, access)
-  const { id: topicId } = node.storage.add('jobs', 2)
+async function scene(access?: Access) {
+  const node = await testBroker({ 'offsets.topic.num.partitions': '1' }, access)
+  const { id: topicId } = await node.storage.add('jobs', 2)
   return { node, topicId, first: { topicId, partition: 0 }, store: node.broker.queueStore }
 }
 
@@ -61,7 +61,7 @@ async function commit(client: TestClient) {
 
 describe('members', () => {
   test('every first heartbeat has an assignment, and members beyond the partitions share them', async () => {
-    const { node, topicId } = scene()
+    const { node, topicId } = await scene()
     const first = await shareHeartbeat(node)
     assert.deepEqual(first.assignment, { topicPartitions: [{ topicId, partitions: [0, 1] }] })
     assert.deepEqual([first.memberId, first.heartbeatIntervalMs], ['a', 5000])
@@ -79,7 +79,7 @@ describe('members', () => {
   })
 
   test('assignments follow topics that are created, grow and are deleted', async () => {
-    const { node } = scene()
+    const { node } = await scene()
     let { memberEpoch, assignment } = await shareHeartbeat(node, { subscribedTopicNames: ['later'] })
     const next = async () => {
       await node.clock.run(5000)
@@ -87,7 +87,7 @@ describe('members', () => {
       return assignment?.topicPartitions.map(({ partitions }) => partitions)
     }
     assert.deepEqual(assignment, { topicPartitions: [] })
-    const { id } = node.storage.add('later', 1)
+    const { id } = await node.storage.add('later', 1)
     assert.deepEqual(await next(), [[0]])
     await node.storage.createPartitions(id, 2)
     assert.deepEqual(await next(), [[0, 1]])
@@ -96,7 +96,7 @@ describe('members', () => {
   })
 
   test('a restart keeps members and epochs; a silent member is removed; the empty group never expires', async () => {
-    const { node, first, store } = scene()
+    const { node, first, store } = await scene()
     const { memberEpoch } = await shareHeartbeat(node, { rackId: 'r1' })
     await (await own(store, first)).write({ frontier: 3 })
     const before = await described(node)
@@ -116,7 +116,7 @@ describe('members', () => {
   })
 
   test('malformed heartbeats create no group and raise no feature level', async () => {
-    const { node } = scene()
+    const { node } = await scene()
     for (const fields of [
       { groupId: '' },
       { groupId: 'text' },
@@ -137,7 +137,7 @@ describe('members', () => {
 
 describe('other kinds of group', () => {
   test("a share group's id is refused by the classic APIs, with members and without", async () => {
-    const { node } = scene()
+    const { node } = await scene()
     await shareHeartbeat(node)
     for (const memberEpoch of [-1, null]) {
       const protocols = [{ name: 'range', metadata: Buffer.alloc(0) }]
@@ -154,7 +154,7 @@ describe('other kinds of group', () => {
   })
 
   test('a group with committed offsets never becomes a share group', async () => {
-    const { node, store, first } = scene()
+    const { node, store, first } = await scene()
     assert.equal(await commit(node), 'NONE')
     for (const hasLevel of [false, true]) {
       assert.equal(errorIn(await shareHeartbeat(node)), 'GROUP_ID_NOT_FOUND')
@@ -170,7 +170,7 @@ describe('other kinds of group', () => {
 
 describe('offsets', () => {
   test('the group that remembers retried dead letters is not listed', async () => {
-    const { node, store, first } = scene()
+    const { node, store, first } = await scene()
     for (const groupId of ['g', '__retry.g']) await own(store, first, { groupId })
     const { groups } = await node.ask(apis.listGroups, 5, { statesFilter: [], typesFilter: [] })
     assert.deepEqual(
@@ -180,7 +180,7 @@ describe('offsets', () => {
   })
 
   test('the lag counts what is unfinished, and partitions without state have no offset', async () => {
-    const { node, store, first } = scene()
+    const { node, store, first } = await scene()
     await produce(node, 0, 10)
     await (await own(store, first)).write({
       frontier: 6,
@@ -199,7 +199,7 @@ describe('offsets', () => {
   })
 
   test('resets and deletions need a group without members, and fence the owner', async () => {
-    const { node, store, first } = scene()
+    const { node, store, first } = await scene()
     const fenced: FencedQueue[] = []
     store.onFenced((_groupId, queues) => fenced.push(...queues))
     await produce(node, 0, 10)
@@ -230,7 +230,7 @@ describe('offsets', () => {
   })
 
   test('a reset creates the group, and refuses what does not exist', async () => {
-    const { node } = scene()
+    const { node } = await scene()
     assert.equal(await deleteOffsets(node), 'GROUP_ID_NOT_FOUND')
     assert.equal(await alter(node, 2, 0), 'UNKNOWN_TOPIC_OR_PARTITION')
     assert.equal(await alter(node, 0, 0, 'none'), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -238,12 +238,12 @@ describe('offsets', () => {
     assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
     assert.equal(await alter(node, 1, 0), 'NONE')
     assert.equal((await described(node)).groupState, 'Empty')
-    node.storage.add('other')
+    await node.storage.add('other')
     assert.equal(await deleteOffsets(node, 'other'), 'UNKNOWN_TOPIC_OR_PARTITION')
   })
 
   test('in a cluster, the lag comes from the leader, and a reset reaches it before the response', async () => {
-    const nodes = new TestCluster(2, { 'offsets.topic.num.partitions': '1' })
+    const nodes = await TestCluster.open(2, { 'offsets.topic.num.partitions': '1' })
     const [coordinator, leader] = [nodes.node(1), nodes.node(2)]
     await coordinator.storage.createTopic({ name: 'jobs', partitions: 2, replicationFactor: 2, configs: new Map() })
     const id = { topicId: leader.storage.topicByName('jobs')!.id, partition: 1 }
@@ -264,7 +264,7 @@ describe('offsets', () => {
 
 test('each API checks the operations that Kafka checks', async () => {
   let denied = ''
-  const { node, store, first } = scene({
+  const { node, store, first } = await scene({
     check: (_principal, { resource, operation }) => denied !== `${resource} ${operation}`,
   })
   await own(store, first)

@@ -20,14 +20,14 @@ type Response = Body<typeof api.response>
 const noTasks = { activeTasks: [], standbyTasks: [], warmupTasks: [] }
 const joining = { memberEpoch: 0, rebalanceTimeoutMs: 10_000, topology: wordCount('g', 't'), ...noTasks }
 
-function scene(set: Record<string, string> = {}, access?: Access) {
+async function scene(set: Record<string, string> = {}, access?: Access) {
   const quick = {
     'offsets.topic.num.partitions': '1',
     'group.streams.assignment.interval.ms': '0',
     'group.streams.initial.rebalance.delay.ms': '0',
   }
-  const broker = testBroker({ ...quick, ...set }, access)
-  broker.storage.add('t', 2)
+  const broker = await testBroker({ ...quick, ...set }, access)
+  await broker.storage.add('t', 2)
   return broker
 }
 
@@ -90,7 +90,7 @@ async function listed(host: GroupHost) {
 }
 
 test('the first heartbeat creates the internal topics with their configs, and the second gets the tasks', async () => {
-  const broker = scene({ 'auto.create.topics.enable': 'false', 'group.streams.assignment.interval.ms': '1000' })
+  const broker = await scene({ 'auto.create.topics.enable': 'false', 'group.streams.assignment.interval.ms': '1000' })
   const a = new Member(broker, 'a')
   const first = await a.beat()
   assert.deepEqual([statusesIn(first), first.heartbeatIntervalMs, a.active], [['MISSING_INTERNAL_TOPICS'], 200, []])
@@ -116,7 +116,7 @@ test('the first heartbeat creates the internal topics with their configs, and th
 })
 
 test('statuses say why a group is not ready, and its members do not poll meanwhile', async () => {
-  const broker = scene()
+  const broker = await scene()
   const changelog = internalTopic('log', { replicationFactor: 3 })
   const a = new Member(broker, 'a')
   const missing = await a.beat({
@@ -124,16 +124,16 @@ test('statuses say why a group is not ready, and its members do not poll meanwhi
   })
   assert.deepEqual([statusesIn(missing), missing.heartbeatIntervalMs], [['MISSING_SOURCE_TOPICS'], 5000])
   assert.equal((await describe(broker)).groupState, 'NotReady')
-  broker.storage.add('u', 3)
+  await broker.storage.add('u', 3)
   const failed = await a.beat()
   assert.match(failed.status?.[0]?.statusDetail ?? '', /missing: log; creation failed: log \(Unable to replicate/)
   assert.equal(failed.heartbeatIntervalMs, 5000)
-  broker.storage.add('log', 2)
+  await broker.storage.add('log', 2)
   assert.deepEqual([statusesIn(await a.beat()), a.active], [['INCORRECTLY_PARTITIONED_TOPICS'], []])
 })
 
 test('members that join within the initial delay share the first assignment', async () => {
-  const broker = scene({ 'group.streams.initial.rebalance.delay.ms': '3000' })
+  const broker = await scene({ 'group.streams.initial.rebalance.delay.ms': '3000' })
   const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]
   await a.beat()
   await broker.clock.run(1000)
@@ -152,7 +152,7 @@ test('members that join within the initial delay share the first assignment', as
 })
 
 test('standbys follow the group config, and endpoints are sent when they change', async () => {
-  const broker = scene()
+  const broker = await scene()
   const [a, b] = (await settled(new Member(broker, 'a'), new Member(broker, 'b'))) as [Member, Member]
   const before = await a.beat()
   const known = { endpointInformationEpoch: before.endpointInformationEpoch }
@@ -176,7 +176,7 @@ test('standbys follow the group config, and endpoints are sent when they change'
 })
 
 test('a member can ask for the shutdown of the application, which holds until the group is empty', async () => {
-  const broker = scene()
+  const broker = await scene()
   const [a, b] = (await settled(new Member(broker, 'a'), new Member(broker, 'b'))) as [Member, Member]
   await a.beat({ memberEpoch: -1, shutdownApplication: true })
   assert.deepEqual(statusesIn(await b.beat()), ['SHUTDOWN_APPLICATION'])
@@ -185,7 +185,7 @@ test('a member can ask for the shutdown of the application, which holds until th
 })
 
 test('what Kafka 4.3 refuses is refused, and changes nothing', async () => {
-  const broker = scene({ 'group.streams.max.size': '1' })
+  const broker = await scene({ 'group.streams.max.size': '1' })
   const source = (name: string) => topology(subtopology('0', { sourceTopics: [name] }))
   const task = (partition: number) => [{ subtopologyId: '0', partitions: [partition] }]
   const huge = subtopology('x'.repeat(30_000), { sourceTopics: ['t'] })
@@ -245,7 +245,7 @@ test('a member needs DESCRIBE on its topics, and CREATE on the internal ones tha
   const access: Access = {
     check: (_principal, { operation, resource }, name) => resource !== 'cluster' && !denied.has(`${operation} ${name}`),
   }
-  const broker = scene({}, access)
+  const broker = await scene({}, access)
   assert.equal(errorIn(await send(broker, joining)), 'TOPIC_AUTHORIZATION_FAILED')
   denied.clear()
   denied.add('CREATE g-counts-changelog')
@@ -264,7 +264,7 @@ test('a member needs DESCRIBE on its topics, and CREATE on the internal ones tha
 })
 
 test('commits are judged by the epoch in which each task was assigned, also after a restart', async () => {
-  let broker = scene()
+  let broker = await scene()
   const [a] = (await settled(new Member(broker, 'a'))) as [Member]
   const old = a.committer
   const [b] = (await settled(new Member(broker, 'b'), a)) as [Member]
@@ -302,7 +302,7 @@ test('commits are judged by the epoch in which each task was assigned, also afte
 })
 
 test('an empty group changes its kind and keeps its offsets; only an empty group can be deleted', async () => {
-  let broker = scene()
+  let broker = await scene()
   const classicLeaves = (memberId: string) =>
     answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members: [{ memberId }] }))
   const [classic] = await stableGroup(broker)

@@ -29,7 +29,7 @@ async function joinedPair(broker: TestBroker): Promise<[Placed, Placed]> {
 
 for (const version of versionsOf(api.request)) {
   test(`SyncGroup ${version} is held until the leader has brought the assignment`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [leader, follower] = await joinedPair(broker)
     const waiting = sync(broker, follower, {}, version)
     assert.ok(await isHeld(broker, waiting))
@@ -44,7 +44,7 @@ for (const version of versionsOf(api.request)) {
   })
 
   test(`SyncGroup ${version} of somebody else, and of another generation`, async () => {
-    const broker = testBroker()
+    const broker = await testBroker()
     const [member] = await stableGroup(broker)
     const error = async (who: Partial<Placed>, more = {}) =>
       errorIn(await answerTo(broker, sync(broker, { ...member!, ...who }, more, version)))
@@ -57,7 +57,7 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('SyncGroup 5 must say which protocol it means, and mean the right one', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const [member] = await stableGroup(broker)
   for (const wrong of [
     { protocolType: null },
@@ -72,7 +72,7 @@ test('SyncGroup 5 must say which protocol it means, and mean the right one', asy
 })
 
 test('a member whose leader forgot it gets an empty assignment', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const [leader, follower] = await joinedPair(broker)
   const syncs = [sync(broker, leader, assignAll([leader.memberId, 'somebody else'])), sync(broker, follower)]
   const [, answer] = await answerTo(broker, Promise.all(syncs))
@@ -81,7 +81,7 @@ test('a member whose leader forgot it gets an empty assignment', async () => {
 })
 
 test('pitfall 8: who joins while others wait for the assignment sends them round again', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const [, follower] = await joinedPair(broker)
   const waiting = sync(broker, follower)
   assert.ok(await isHeld(broker, waiting))
@@ -92,7 +92,7 @@ test('pitfall 8: who joins while others wait for the assignment sends them round
 })
 
 test('a member that dies between join and sync does not hold the others for ever', async () => {
-  const broker = testBroker()
+  const broker = await testBroker()
   const [leader, follower] = await joinedPair(broker)
   const waiting = sync(broker, follower)
   // The leader is never heard of again; the follower's held request keeps it alive.

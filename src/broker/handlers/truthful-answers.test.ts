@@ -10,8 +10,8 @@ const nobody = { check: () => false }
 
 /** A broker with a topic of three partitions, the first of which has a record. */
 async function withTopic(): Promise<TestBroker> {
-  const kafka = testBroker()
-  kafka.storage.add('t', 3)
+  const kafka = await testBroker()
+  await kafka.storage.add('t', 3)
   const partitionData = [{ index: 0, records: batchOf(['x']) }]
   await kafka.ask(apis.produce, 9, { acks: -1, timeoutMs: 1_000, topicData: [{ name: 't', partitionData }] })
   return kafka
@@ -25,7 +25,9 @@ for (const version of versionsOf(apis.describeLogDirs.request)) {
     assert.equal(results.length, 1)
     const { logDir, topics, totalBytes, usableBytes, isCordoned } = results[0]!
     assert.deepEqual([logDir, errorIn(results[0]), isCordoned], ['memory', 'NONE', false])
-    assert.deepEqual([totalBytes, usableBytes], version >= 4 ? [1 << 30, 1 << 29] : [-1, -1])
+    const [disk] = await kafka.storage.logDirs()
+    assert.ok(disk!.usableBytes > 0 && disk!.usableBytes < disk!.totalBytes)
+    assert.deepEqual([totalBytes, usableBytes], version >= 4 ? [disk!.totalBytes, disk!.usableBytes] : [-1, -1])
     const sizes = topics[0]!.partitions.map(({ partitionSize }) => partitionSize)
     assert.deepEqual([topics[0]!.name, sizes], ['t', [batchOf(['x']).length, 0, 0]])
     assert.deepEqual(topics[0]!.partitions[0], {
@@ -51,7 +53,7 @@ test('DescribeLogDirs leaves out what does not exist, and tells nothing twice', 
 })
 
 test('DescribeLogDirs before 3 has no error for who may not look: there are no directories', async () => {
-  const kafka = testBroker({}, nobody)
+  const kafka = await testBroker({}, nobody)
   assert.deepEqual((await kafka.ask(apis.describeLogDirs, 2, { topics: null })).results, [])
 })
 
@@ -106,7 +108,7 @@ test('ElectLeaders where the leader is another one, or none, or the kind of elec
 })
 
 test('ElectLeaders 0 refuses by partition, and closes the connection where all are meant', async () => {
-  const kafka = testBroker({}, nobody)
+  const kafka = await testBroker({}, nobody)
   const topicPartitions = [{ topic: 't', partitions: [0] }]
   const { replicaElectionResults } = await kafka.ask(apis.electLeaders, 0, { topicPartitions })
   assert.equal(errorIn(replicaElectionResults[0]?.partitionResult[0]), 'CLUSTER_AUTHORIZATION_FAILED')
@@ -128,16 +130,18 @@ test('ListPartitionReassignments: nothing moves, known or unknown', async () => 
 
 for (const version of versionsOf(apis.describeQuorum.request)) {
   test(`DescribeQuorum ${version} tells who agrees on the metadata`, async () => {
-    const kafka = testBroker()
+    const kafka = await withTopic()
+    const { highWatermark: committed, voters } = kafka.storage.quorum()
+    assert.ok(committed > 1)
     const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
     const answer = await kafka.ask(apis.describeQuorum, version, { topics })
     assert.equal(errorIn(answer), 'NONE')
     const { leaderId, leaderEpoch, highWatermark, currentVoters, observers } = answer.topics[0]!.partitions[0]!
-    assert.deepEqual([leaderId, leaderEpoch, highWatermark, observers], [1, 3, 12, []])
+    assert.deepEqual([leaderId, leaderEpoch, highWatermark, observers], [1, 1, committed, []])
     const [voter] = currentVoters
-    assert.deepEqual([voter?.replicaId, voter?.logEndOffset], [1, 12])
+    assert.deepEqual([voter?.replicaId, voter?.logEndOffset], [1, committed])
     assert.equal(voter?.lastFetchTimestamp, version >= 1 ? kafka.clock.nowMs() : -1)
-    assert.equal(voter?.replicaDirectoryId, (version >= 2 ? 'd' : '0').repeat(32))
+    assert.equal(voter?.replicaDirectoryId, version >= 2 ? voters[0]?.directoryId : '0'.repeat(32))
     const listeners = [{ name: 'PLAINTEXT', host: 'broker.example', port: 19092 }]
     assert.deepEqual(answer.nodes, version >= 2 ? [{ nodeId: 1, listeners }] : [])
   })

@@ -18,8 +18,8 @@ const at = (partitionIndex: number, committedOffset = 5) => ({
 })
 
 async function scene() {
-  const broker = testBroker({ 'offsets.topic.num.partitions': '1' })
-  broker.storage.add('t', 2)
+  const broker = await testBroker({ 'offsets.topic.num.partitions': '1' })
+  await broker.storage.add('t', 2)
   const client = new TransactionClient(broker)
   return { broker, client, producer: await client.init() }
 }

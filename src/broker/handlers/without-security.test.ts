@@ -15,7 +15,7 @@ const anyAcl = {
 }
 
 test('ACLs are refused with the words that tools know', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   for (const version of [1, 2, 3]) {
     const errorMessage = 'No Authorizer is configured.'
     assert.deepEqual(await ask(apis.describeAcls, version, anyAcl), {
@@ -34,7 +34,7 @@ test('ACLs are refused with the words that tools know', async () => {
 })
 
 test('who wants to authenticate hears that there is nothing to authenticate with', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   for (const version of [0, 1]) {
     const answer = await ask(apis.saslHandshake, version, { mechanism: 'PLAIN' })
     assert.deepEqual(answer, { errorCode: 34, mechanisms: [] })
@@ -44,7 +44,7 @@ test('who wants to authenticate hears that there is nothing to authenticate with
 })
 
 test('tokens are refused, as on any connection without authentication', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   const hmac = Buffer.from('x')
   const renewed = { throttleTimeMs, errorCode: 64, expiryTimestampMs: -1 }
   const owner = { ownerPrincipalType: null, ownerPrincipalName: null }
@@ -57,7 +57,7 @@ test('tokens are refused, as on any connection without authentication', async ()
 })
 
 test('where there are no transactions, none are listed', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   for (const version of [0, 1, 2]) {
     const request = { stateFilters: ['Ongoing', 'ongoing', 'Nonsense', 'Dead'], producerIdFilters: [5] }
     assert.deepEqual(await ask(apis.listTransactions, version, request), {
@@ -68,8 +68,8 @@ test('where there are no transactions, none are listed', async () => {
 })
 
 test('a partition stays where it is, and there is no move to stop', async () => {
-  const { ask, storage } = testBroker()
-  storage.add('t')
+  const { ask, storage } = await testBroker()
+  await storage.add('t')
   const reassign = async (name: string, partitionIndex: number, replicas: number[] | null) => {
     const topics = [{ name, partitions: [{ partitionIndex, replicas }] }]
     const { errorCode, responses } = await ask(apis.alterPartitionReassignments, 1, { topics })
@@ -86,7 +86,7 @@ test('a partition stays where it is, and there is no move to stop', async () => 
 })
 
 test('features have the level that they have', async () => {
-  const { ask } = testBroker()
+  const { ask } = await testBroker()
   const update = async (version: number, feature: string, maxVersionLevel: number) =>
     errorIn(await ask(apis.updateFeatures, version, { featureUpdates: [{ feature, maxVersionLevel }] }))
   for (const version of [0, 1, 2]) {

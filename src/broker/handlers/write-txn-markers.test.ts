@@ -10,8 +10,8 @@ const marker = { producerId: 5, producerEpoch: 0, transactionResult: true, coord
 
 for (const version of versionsOf(api.request)) {
   test(`WriteTxnMarkers ${version} has an outcome for each partition`, async () => {
-    const broker = testBroker()
-    broker.storage.add('t')
+    const broker = await testBroker()
+    await broker.storage.add('t')
     const topics = [
       { name: 't', partitionIndexes: [0, 9] },
       { name: 'nope', partitionIndexes: [0] },
@@ -25,8 +25,8 @@ for (const version of versionsOf(api.request)) {
 }
 
 test('a partition that takes long holds up no other, and who asks again waits for the same marker', async () => {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 2)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 2)
   let begun = 0
   const slow = topic.partitions[0]! as unknown as { appendMarker: () => Promise<unknown> }
   slow.appendMarker = () => {

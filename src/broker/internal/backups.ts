@@ -177,8 +177,6 @@ function backupHandler<A extends Api>(
           refusal: 'a backup needs the CLUSTER_ACTION operation on the cluster',
         }
       }
-      if (storage.backups === undefined)
-        return { ...empty, ...refused({ refusal: 'there is nothing to back up here' }) }
       return { ...empty, ...(await answer(storage.backups, request as Request<A>, context)) }
     },
     failed: () => ({ ...empty, ...refused({ refusal: 'the backup failed on the broker; see its log' }) }),

@@ -25,8 +25,8 @@ export function stagingHandlers(storage: Storage): readonly Handler[] {
       api: pieceApi,
       async handle(request) {
         const { isSeal, position, data } = request
-        const error = await storage.compactor?.received.take(aboutOf(request), { isSeal, position, data })
-        return failed(error ?? 'UNKNOWN_TOPIC_OR_PARTITION')
+        const error = await storage.compactor.received.take(aboutOf(request), { isSeal, position, data })
+        return failed(error)
       },
       failed: (_request, error) => failed(error),
     }),
@@ -34,8 +34,7 @@ export function stagingHandlers(storage: Storage): readonly Handler[] {
       api: vouchApi,
       async handle(request) {
         const { version, bytes: size, checksum } = request
-        const vouched =
-          (await storage.compactor?.received.vouch(aboutOf(request), { version, bytes: size, checksum })) ?? null
+        const vouched = await storage.compactor.received.vouch(aboutOf(request), { version, bytes: size, checksum })
         return vouched === null ? { ...failed('KAFKA_STORAGE_ERROR'), ...nobody } : { errorCode: 0, ...vouched }
       },
       failed: (_request, error) => ({ ...failed(error), ...nobody }),

@@ -93,7 +93,7 @@ export const giveUpHandler = handler({
       return refused('UNKNOWN_TOPIC_OR_PARTITION', `there is no ${what}`)
     }
     const lost = lostIn(topics, index)
-    lost.push(...corruptIn(topics, index, (await storage.health?.askNodes())?.corruption.segments ?? []))
+    lost.push(...corruptIn(topics, index, (await storage.health.askNodes()).corruption.segments))
     // Giving up a corrupt segment also drops its valid records, so the operator must name its partition.
     const due = lost.filter(({ isCorrupt }) => !isCorrupt || (name !== null && index >= 0))
     const why = acceptsLoss ? await giveUp(due, context) : null
@@ -139,7 +139,7 @@ function offsetsOf({ topic, partition, range: { base, end, bytes } }: Lost) {
 async function giveUp(lost: readonly Lost[], context: RequestContext): Promise<string | null> {
   const { health } = context.parts.storage
   const sealed = lost.filter(({ range }) => range.end !== null)
-  for (let from = 0; health !== undefined && from < sealed.length; from += proposalsMax) {
+  for (let from = 0; from < sealed.length; from += proposalsMax) {
     const outcomes = sealed.slice(from, from + proposalsMax).map(async one => {
       const why = await giveUpRange(one, command => health.proposeRepair(command))
       one.isGivenUp = why === null

@@ -12,18 +12,18 @@ export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive'
     api: nodeHealthApi,
     async handle({ probesStore, volume }) {
       const reachesStore = probesStore && (await storage.diskless?.reachesStore(volume)) === true
-      const replicas = (storage.integrity?.corruptReplicas() ?? []).sort((a, b) => b.unreadable - a.unreadable)
+      const replicas = storage.integrity.corruptReplicas().sort((a, b) => b.unreadable - a.unreadable)
       const storeProblem = storage.archive?.problem ?? null
       return {
         errorCode: kafkaErrors.NONE,
         corruptReplicas: replicas.slice(0, listedMax),
         storeProblem,
         reachesStore,
-        isRestoring: storage.health?.isRestoring ?? false,
-        waitsForStore: storage.health?.waitsForStore ?? false,
-        problems: storage.health?.ownProblems() ?? [],
-        serviceFailures: storage.health?.serviceFailures ?? [],
-        notes: storage.health?.ownNotes() ?? [],
+        isRestoring: storage.health.isRestoring,
+        waitsForStore: storage.health.waitsForStore,
+        problems: storage.health.ownProblems(),
+        serviceFailures: storage.health.serviceFailures,
+        notes: storage.health.ownNotes(),
       }
     },
     failed: (_request, error) => ({

@@ -7,7 +7,7 @@ import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { peerConnection } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
-export function recoverHandler(recovery: RecoveryService | undefined, others: Survivors | null): Handler {
+export function recoverHandler(recovery: RecoveryService, others: Survivors | null): Handler {
   return handler({
     api: recoverClusterApi,
     async handle(request, { principal, parts, connection }) {
@@ -17,7 +17,7 @@ export function recoverHandler(recovery: RecoveryService | undefined, others: Su
           kafkaErrors.CLUSTER_AUTHORIZATION_FAILED,
         )
       }
-      if (recovery === undefined || others === null) return refusalOf('this node is not part of a cluster')
+      if (others === null) return refusalOf('this node is not part of a cluster')
       return recovery.recover(request, others, connection === peerConnection)
     },
     failed: (_request, error) => refusalOf(`the request failed (${error}); try again`, kafkaErrors[error]),

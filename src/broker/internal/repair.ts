@@ -7,13 +7,13 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { encodeRecord } from '../../wire/on-disk.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
-export function repairHandlers(service: RepairService | undefined): readonly Handler[] {
+export function repairHandlers(service: RepairService): readonly Handler[] {
   const noSeal = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], seal: Buffer.alloc(0) })
   return [
     handler({
       api: readSealApi,
       async handle({ segment }) {
-        const seal = (await service?.sealOf(segment as SegmentId)) ?? null
+        const seal = await service.sealOf(segment as SegmentId)
         if (seal === null) return noSeal('REPLICA_NOT_AVAILABLE')
         return { errorCode: kafkaErrors.NONE, seal: encodeRecord(sealBody, seal) }
       },
@@ -22,7 +22,7 @@ export function repairHandlers(service: RepairService | undefined): readonly Han
     handler({
       api: rollSegmentApi,
       handle({ topicId, index, segment }) {
-        const isRolling = service?.roll({ topicId, index }, segment as SegmentId) === true
+        const isRolling = service.roll({ topicId, index }, segment as SegmentId)
         return { errorCode: kafkaErrors[isRolling ? 'NONE' : 'NOT_LEADER_OR_FOLLOWER'] }
       },
       failed: (_request, error) => ({ errorCode: kafkaErrors[error] }),

@@ -243,7 +243,7 @@ export class LoadedQueues {
       store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
     // Wait until the former leader's lease has expired. A take writes nothing and so cannot be fenced; otherwise the
     // former leader could deliver records that this node's workers have already accepted.
-    if (partition.mayHaveRival === true) return notLeader
+    if (partition.mayHaveRival) return notLeader
     // The group's configs may just have been set through another node, and they decide where a new queue begins.
     if (!(await storage.catchUp())) return notLeader
     // A search by time may need the object store, so it is made only for a queue that is new.

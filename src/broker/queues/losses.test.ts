@@ -2,22 +2,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
+import { TestStorage } from '../testing/test-storage.ts'
 import { groupId, ok, QueueWorld, topic, valuesOf } from './testing/queue-world.ts'
 
 const dlq = 'dlq.jobs'
 const allowsLetters = { 'errors.deadletterqueue.group.enable': 'true' }
 const group = { 'errors.deadletterqueue.topic.name': dlq }
 
-function loseTail(world: QueueWorld, from: number, leader = 1): void {
-  world.partition().highWatermark = from as Offset
-  world.cluster.lead(topic, 0, leader, false)
+async function loseTail(world: QueueWorld, from: number): Promise<void> {
+  const other = await TestStorage.open(world.clock, world.cluster.configs)
+  await world.partition().loseFrom(from, (await other.add(topic)).partitions[0]!)
+  world.cluster.lead(topic, 0, 1)
+  assert.equal(world.partition().logEndOffset, from)
 }
 
 test('records that get the offsets of lost ones are delivered, however late the queue is loaded', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   for (const value of ['accepted', 'held', 'lost', 'lost too']) await world.add([value])
   await world.acknowledge((await world.take()).filter(({ offset }) => offset !== 1))
-  loseTail(world, 2)
+  await loseTail(world, 2)
   await world.add(['x', 'y', 'z'])
   const records = await world.take({ waitMs: 1000 })
   assert.deepEqual(valuesOf(records), ['held', 'x', 'y', 'z'])
@@ -39,7 +42,7 @@ test('a reset to an offset of a later leader is not taken for a lost tail', asyn
 })
 
 const replacements = {
-  'a lost tail': async (world: QueueWorld) => loseTail(world, 0),
+  'a lost tail': (world: QueueWorld) => loseTail(world, 0),
   'a topic that was created again': async (world: QueueWorld) => {
     await world.cluster.node(1).deleteTopic(world.partition().topicId)
     await world.createTopic(topic)

@@ -181,10 +181,8 @@ test('offsets that compaction removed are finished, and those that retention del
   await world.acknowledge(await world.take(), 'release')
   await world.add(['unread'])
   await world.partition().deleteRecords(3 as Offset)
-  await world.add(numbered(5))
-  // The log in memory counts offsets by records, so the batch is thinned out after its append.
-  const thin = buildBatch([{ value: 'kept', offsetDelta: 2 }], { baseOffset: 3, lastOffsetDelta: 4 })
-  Object.assign(world.partition().batches.at(-1)!, { bytes: { chunks: [thin], length: thin.length } })
+  // Compaction leaves such a batch: five offsets, of which one still has a record.
+  await world.addBatch(buildBatch([{ value: 'kept', offsetDelta: 2 }], { lastOffsetDelta: 4 }))
   const records = await world.take()
   assert.deepEqual(valuesOf(records), ['kept'])
   await world.acknowledge(records)

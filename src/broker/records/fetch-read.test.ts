@@ -8,8 +8,8 @@ import type { LentFile } from '../../io/disk.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
-import { MemoryStorage } from '../testing/memory-storage.ts'
 import { settle } from '../testing/test-broker.ts'
+import { TestStorage } from '../testing/test-storage.ts'
 import { type AnswerMemory, readInOrder, wantedFrom } from './fetch-read.ts'
 
 /** What a partition was asked for, and has not answered. */
@@ -21,7 +21,7 @@ interface Asked {
 }
 
 /** Partitions whose reads end when the test says so, as those of files do. */
-function fetchOf({
+async function fetchOf({
   partitions,
   bytesMax,
   each,
@@ -34,8 +34,8 @@ function fetchOf({
 }) {
   const asked: Asked[] = []
   const released: number[] = []
-  const storage = new MemoryStorage(new ManualClock(), brokerConfigs())
-  const topic = storage.add('t', partitions)
+  const storage = await TestStorage.open(new ManualClock(), brokerConfigs())
+  const topic = await storage.add('t', partitions)
   for (const [index, partition] of topic.partitions.entries()) {
     partition.highWatermark = offset(100)
     partition.read = request =>
@@ -58,7 +58,7 @@ function fetchOf({
 const placesOf = (asked: readonly Asked[]) => asked.map(({ partition }) => partition)
 
 test('while a partition is read the next one is, too, once there are records, and none behind it', async () => {
-  const { asked, done } = fetchOf({ partitions: 4, bytesMax: 1_000, each: 100 })
+  const { asked, done } = await fetchOf({ partitions: 4, bytesMax: 1_000, each: 100 })
   assert.deepEqual(placesOf(asked), [0])
   asked[0]!.answer(100)
   await settle()
@@ -81,7 +81,7 @@ test('while a partition is read the next one is, too, once there are records, an
 })
 
 test('a partition for which the bytes may not be enough is read when it is known what is left', async () => {
-  const { asked, done } = fetchOf({ partitions: 3, bytesMax: 250, each: 100 })
+  const { asked, done } = await fetchOf({ partitions: 3, bytesMax: 250, each: 100 })
   asked[0]!.answer(100)
   await settle()
   assert.deepEqual(placesOf(asked), [0, 1])
@@ -93,7 +93,7 @@ test('a partition for which the bytes may not be enough is read when it is known
 })
 
 test('as long as nothing was found each partition may be the one that gives more than it is allowed', async () => {
-  const { asked, done } = fetchOf({ partitions: 2, bytesMax: 1_000, each: 100 })
+  const { asked, done } = await fetchOf({ partitions: 2, bytesMax: 1_000, each: 100 })
   asked[0]!.answer(0)
   await settle()
   assert.equal(asked[1]!.request.minOne, true)
@@ -102,7 +102,7 @@ test('as long as nothing was found each partition may be the one that gives more
 })
 
 test('when a read fails, what was read before and ahead of it is given back', async () => {
-  const { asked, released, done } = fetchOf({ partitions: 3, bytesMax: 1_000, each: 100 })
+  const { asked, released, done } = await fetchOf({ partitions: 3, bytesMax: 1_000, each: 100 })
   asked[0]!.answer(100)
   await settle()
   asked[1]!.fail(new Error('the disk is gone'))
@@ -113,7 +113,7 @@ test('when a read fails, what was read before and ahead of it is given back', as
 })
 
 test('a read ahead that fails before its turn fails the fetch when it comes to it', async () => {
-  const { asked, done } = fetchOf({ partitions: 3, bytesMax: 1_000, each: 100 })
+  const { asked, done } = await fetchOf({ partitions: 3, bytesMax: 1_000, each: 100 })
   asked[0]!.answer(100)
   await settle()
   asked[2]!.fail(new Error('the disk is gone'))
@@ -146,7 +146,7 @@ class Memory implements AnswerMemory {
 
 test('what is read counts from before it is there until it is given back, and is no more than there is room for', async () => {
   const memory = new Memory(250)
-  const { asked, released, done } = fetchOf({ partitions: 4, bytesMax: 1_000, each: 100, memory })
+  const { asked, released, done } = await fetchOf({ partitions: 4, bytesMax: 1_000, each: 100, memory })
   assert.equal(memory.usedBytes, 100)
   asked[0]!.answer(80)
   await settle()
@@ -167,7 +167,7 @@ test('what is read counts from before it is there until it is given back, and is
 
 test('without room one batch comes, whatever its size', async () => {
   const memory = new Memory(0)
-  const { asked, done } = fetchOf({ partitions: 2, bytesMax: 1_000, each: 100, memory })
+  const { asked, done } = await fetchOf({ partitions: 2, bytesMax: 1_000, each: 100, memory })
   assert.deepEqual([asked[0]!.request.bytesMax, asked[0]!.request.minOne], [0, true])
   asked[0]!.answer(500)
   const found = await done
@@ -176,7 +176,7 @@ test('without room one batch comes, whatever its size', async () => {
 
 test('a read that fails holds no memory', async () => {
   const memory = new Memory(1_000)
-  const { asked, done } = fetchOf({ partitions: 3, bytesMax: 1_000, each: 100, memory })
+  const { asked, done } = await fetchOf({ partitions: 3, bytesMax: 1_000, each: 100, memory })
   asked[0]!.answer(100)
   await settle()
   asked[1]!.fail(new Error('the disk is gone'))
@@ -186,14 +186,19 @@ test('a read that fails holds no memory', async () => {
   assert.equal(memory.usedBytes, 0)
 })
 
+async function withHundredRecords() {
+  const storage = await TestStorage.open(new ManualClock(), brokerConfigs())
+  const partition = (await storage.add('t')).partitions[0]!
+  await partition.add(Array(100).fill('x'))
+  return partition
+}
+
 test('a reader of what is committed is told of aborted transactions among records that nobody has looked at', async () => {
-  const storage = new MemoryStorage(new ManualClock(), brokerConfigs())
-  const [partition] = storage.add('t', 1).partitions
+  const partition = await withHundredRecords()
   const file: LentFile = { send: async () => 0, read: async () => 0, giveBack: () => undefined }
   const records = new RecordsInFile({ file, position: 0, length: 500, end: offset(60), failed: () => undefined })
   const asked: unknown[] = []
-  Object.assign(partition!, {
-    highWatermark: offset(100),
+  Object.assign(partition, {
     mayHaveAborted: () => true,
     abortedIn: async (from: Offset, to: Offset) => {
       asked.push([from, to])
@@ -204,7 +209,7 @@ test('a reader of what is committed is told of aborted transactions among record
       return { error: 'NONE', records, highWatermark: offset(100), logStartOffset: offset(0) }
     },
   })
-  const wanted = wantedFrom(partition!, offset(10), 1_000, { isCommitted: true, isUnseen: true })
+  const wanted = wantedFrom(partition, offset(10), 1_000, { isCommitted: true, isUnseen: true })
   const [found] = await readInOrder([wanted], 1_000, new Set())
   assert.equal(found?.records, records)
   assert.deepEqual(found?.aborted, [{ producerId: 7, firstOffset: 20 }])
@@ -216,10 +221,9 @@ test('a reader of what is committed is told of aborted transactions among record
 
 test('records are given back, whatever the look-up of aborted transactions fails with', async () => {
   for (const code of ['EIO', 'EACCES', 'ESTALE']) {
-    const { partitions } = new MemoryStorage(new ManualClock(), brokerConfigs()).add('t', 1)
+    const partition = await withHundredRecords()
     let released = 0
-    Object.assign(partitions[0]!, {
-      highWatermark: offset(100),
+    Object.assign(partition, {
       mayHaveAborted: () => true,
       abortedIn: async () => {
         throw Object.assign(new Error(code), { code })
@@ -232,7 +236,7 @@ test('records are given back, whatever the look-up of aborted transactions fails
         release: () => released++,
       }),
     })
-    const wanted = wantedFrom(partitions[0]!, offset(0), 1_000, { isCommitted: true })
+    const wanted = wantedFrom(partition, offset(0), 1_000, { isCommitted: true })
     await readInOrder([wanted], 1_000, new Set()).catch(error => assert.equal(error.code, code))
     assert.equal(released, 1, code)
   }

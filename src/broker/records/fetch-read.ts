@@ -34,7 +34,7 @@ export interface Wanted {
  */
 export function isLedAsFound({ partition, leader, leaderEpoch, isFollowed }: Wanted): boolean {
   if (partition === null) return true
-  if (isFollowed && partition.isReadReplica !== true) return false
+  if (isFollowed && !partition.isReadReplica) return false
   return partition.leaderEpoch === leaderEpoch && partition.leader === leader
 }
 

@@ -3,20 +3,20 @@ import { test } from 'node:test'
 import { offset } from '../../base/ids.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
-import { MemoryStorage } from '../testing/memory-storage.ts'
 import { settle } from '../testing/test-broker.ts'
+import { TestStorage } from '../testing/test-storage.ts'
 import { type Found, readInOrder, wantedFrom } from './fetch-read.ts'
 import { FetchWaits } from './fetch-waits.ts'
 
 async function waiting(watchedMax: number, partitions: number) {
   const clock = new ManualClock()
-  const storage = new MemoryStorage(clock, brokerConfigs())
-  const topic = storage.add('t', partitions)
+  const storage = await TestStorage.open(clock, brokerConfigs())
+  const topic = await storage.add('t', partitions)
   const wanted = topic.partitions.map(partition => wantedFrom(partition, offset(0), 1_000))
   const found: Found[] = await readInOrder(wanted, 1_000, new Set())
   const waits = new FetchWaits(clock, watchedMax)
   const signal = new AbortController().signal
-  const until = (waitMs: number) => waits.until({ wanted, found, bytesMissing: 1, waitMs, signal })
+  const until = (waitMs: number, bytesMissing = 1) => waits.until({ wanted, found, bytesMissing, waitMs, signal })
   return { clock, topic, waits, until }
 }
 
@@ -51,19 +51,15 @@ test('at the bound a fetch watches nothing and looks again soon', async () => {
 test('what happens in one turn wakes a fetch once', async () => {
   const { topic, until } = await waiting(100, 2)
   const wait = until(1_000)
-  for (const partition of topic.partitions) {
-    partition.highWatermark = offset(5)
-    await partition.deleteRecords(offset(0))
-  }
+  await Promise.all(topic.partitions.map(partition => partition.add(['a'])))
   assert.deepEqual([...(await wait)].sort(), [0, 1])
 })
 
 test('a fault while counting reaches the fetch that waits', async () => {
   const { clock, topic, until } = await waiting(100, 1)
-  const wait = until(1_000)
+  const wait = until(1_000, 500)
   topic.partitions[0]!.fault = new Error('a surprise')
-  await topic.partitions[0]!.deleteRecords(offset(0))
-  await assert.rejects(wait, /a surprise/)
+  await Promise.all([assert.rejects(wait, /a surprise/), topic.partitions[0]!.add(['a'])])
   await settle()
   assert.equal(clock.pendingTimers, 0)
 })

@@ -6,15 +6,15 @@ import { flattenRope, type Rope } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { readBatchHeaderOfRope } from '../../wire/record-batch.ts'
-import type { MemoryPartition, MemoryTopic } from '../testing/memory-storage.ts'
 import { batchOf, clientOf, errorIn, otherNode, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
+import type { TestPartition, TestTopic } from '../testing/test-storage.ts'
 import { wholeBatches } from './fetch-read.ts'
 import { fullScanMs } from './idle-partitions.ts'
 
 type Response = Body<typeof apis.fetch.response>
 
 interface Position {
-  readonly topic: MemoryTopic
+  readonly topic: TestTopic
   readonly partition: number
   fetchOffset: number
   currentLeaderEpoch: number
@@ -30,7 +30,7 @@ interface Limits {
 /** On a connection of its own. One with a rack could be sent to a follower, so the broker looks at all its partitions. */
 function consumerOf({ broker }: TestBroker, version: number, hasSession: boolean, rackId = '') {
   const { ask } = clientOf(broker)
-  const named = ({ name, id }: MemoryTopic) =>
+  const named = ({ name, id }: TestTopic) =>
     version >= 13 ? { topic: '', topicId: id } : { topic: name, topicId: noTopicId }
   let sent = new Map<Position, string>()
   let session = { sessionId: 0, sessionEpoch: hasSession ? 0 : -1 }
@@ -51,19 +51,20 @@ function consumerOf({ broker }: TestBroker, version: number, hasSession: boolean
   }
 }
 
-const positionsIn = (topic: MemoryTopic): Position[] =>
+const positionsIn = (topic: TestTopic): Position[] =>
   topic.partitions.map(({ index }) => ({ topic, partition: index, fetchOffset: 0, currentLeaderEpoch: -1 }))
 
-function append(partition: MemoryPartition, producerId = -1): Promise<unknown> {
-  const transaction = { producerId, producerEpoch: 0, baseSequence: 0, transactional: true }
+function append(partition: TestPartition, producerId = -1): Promise<unknown> {
+  const baseSequence = (partition.producers().find(one => one.producerId === producerId)?.lastSequence ?? -1) + 1
+  const transaction = { producerId, producerEpoch: 0, baseSequence, transactional: true }
   const bytes = batchOf(['a'], producerId < 0 ? {} : transaction)
   return partition.append({ header: readBatchHeaderOfRope(bytes)!, bytes }, 1)
 }
 
 /** Counts how often the broker asks any of the partitions for anything. */
-function countLooks(topic: MemoryTopic): { count: number } {
+function countLooks(topic: TestTopic): { count: number } {
   const looks = { count: 0 }
-  const partitions = topic.partitions as MemoryPartition[]
+  const partitions = topic.partitions as TestPartition[]
   for (const [index, partition] of partitions.entries()) {
     partitions[index] = new Proxy(partition, {
       get(target, name) {
@@ -77,8 +78,8 @@ function countLooks(topic: MemoryTopic): { count: number } {
 }
 
 async function looksPerRecord(partitions: number, hasSession: boolean, rackId = ''): Promise<number> {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', partitions)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', partitions)
   const busy = topic.partitions[3]!
   const looks = countLooks(topic)
   const positions = positionsIn(topic)
@@ -144,12 +145,12 @@ for (const hasSession of [true, false]) {
 async function compare(seed: number, hasSession: boolean, seen: Set<string>): Promise<void> {
   const random = new Prng(seed)
   const pick = <T>(items: readonly T[]) => items[random.between(0, items.length - 1)] as T
-  const broker = testBroker({
+  const broker = await testBroker({
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'allow.everyone.if.no.acl.found': 'true',
   })
   const { storage, clock } = broker
-  const topics = ['a', 'b', 'c'].map(name => storage.add(name, 4))
+  const topics = await Promise.all(['a', 'b', 'c'].map(name => storage.add(name, 4)))
   const all = topics.flatMap(positionsIn)
   const version = pick([11, 12, 17])
   const consumers = ['', 'far'].map(rack => consumerOf(broker, version, hasSession, rack))
@@ -202,7 +203,7 @@ async function compare(seed: number, hasSession: boolean, seen: Set<string>): Pr
 
     for (const { topic, topicId, partitions } of responses[0].responses) {
       for (const told of partitions) {
-        const isTopic = ({ name, id }: MemoryTopic) => name === topic || id === topicId
+        const isTopic = ({ name, id }: TestTopic) => name === topic || id === topicId
         const position = all.find(one => isTopic(one.topic) && one.partition === told.partitionIndex)!
         const error = errorIn(told)
         seen.add(told.records!.length > 0 ? 'records' : error)
@@ -219,8 +220,8 @@ async function compare(seed: number, hasSession: boolean, seen: Set<string>): Pr
 
 /** A consumer at the end of ten partitions, which are idle by now. */
 async function atRest(hasSession: boolean) {
-  const broker = testBroker()
-  const topic = broker.storage.add('t', 10)
+  const broker = await testBroker()
+  const topic = await broker.storage.add('t', 10)
   const positions = positionsIn(topic)
   const fetch = consumerOf(broker, 17, hasSession)
   const errors = async (limits?: Limits) =>
@@ -250,7 +251,9 @@ for (const hasSession of [true, false]) {
   })
 
   test(`${who} is not told the ends of idle partitions by a node whose lease ended while it waited`, async () => {
-    const { storage, errors, clock } = await atRest(hasSession)
+    const { storage, topic, errors, clock } = await atRest(hasSession)
+    // A standalone broker needs no lease, because no other node can take over.
+    for (const partition of topic.partitions) Object.assign(partition, { isIrreplaceable: false })
     const waiting = errors({ maxWaitMs: 100 })
     await settle()
     Object.assign(storage, { isLeased: false, catchUp: async () => false })
@@ -271,8 +274,8 @@ for (const hasSession of [true, false]) {
 }
 
 test('nothing is watched for a session that has ended, or for a connection that has closed', async () => {
-  const { broker, storage, ask } = testBroker()
-  const topic = storage.add('t', 10)
+  const { broker, storage, ask } = await testBroker()
+  const topic = await storage.add('t', 10)
   const listeners = () => topic.partitions.reduce((sum, one) => sum + one.listeners, 0)
   const partitions = topic.partitions.map(({ index }) => ({ partition: index, fetchOffset: 0, partitionMaxBytes: 9 }))
   const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: 't', partitions }] }

@@ -8,14 +8,14 @@ import type { AppendOutcome, TransactionMarker } from '../../engine/api/storage.
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { transactionalBatch } from '../testing/committed-reader.ts'
-import { MemoryStorage } from '../testing/memory-storage.ts'
 import { otherNode, settle } from '../testing/test-broker.ts'
+import { TestStorage } from '../testing/test-storage.ts'
 import { TransactionalAppends } from './transactional-appends.ts'
 
-function world() {
+async function world() {
   const clock = new ManualClock()
-  const storage = new MemoryStorage(clock, brokerConfigs())
-  const partition = storage.add('t').partitions[0]!
+  const storage = await TestStorage.open(clock, brokerConfigs())
+  const partition = (await storage.add('t')).partitions[0]!
   const questions: (TransactionQuestion & { readonly answer: (error: KafkaErrorName) => void })[] = []
   const verify = (question: TransactionQuestion) =>
     new Promise<KafkaErrorName>(answer => void questions.push({ ...question, answer }))
@@ -46,7 +46,7 @@ function world() {
 
 describe('a transactional batch', () => {
   it('is appended when its coordinator says that the partition belongs to the transaction, in order with those behind it', async () => {
-    const { questions, told, send, answer } = world()
+    const { questions, told, send, answer } = await world()
     send(0)
     send(1)
     send(0, { producerId: 8 })
@@ -63,7 +63,7 @@ describe('a transactional batch', () => {
   })
 
   it('is refused with those behind it, and these do not take its place when they come alone', async () => {
-    const { questions, told, send, answer } = world()
+    const { questions, told, send, answer } = await world()
     send(0)
     send(1)
     await answer('NOT_ENOUGH_REPLICAS')
@@ -79,18 +79,22 @@ describe('a transactional batch', () => {
   })
 
   it('that was refused here, and taken by another leader since, is not missed when this one leads again', async () => {
-    const { partition, told, send, answer } = world()
+    const { partition, told, send, answer } = await world()
     send(0)
     await answer('NOT_ENOUGH_REPLICAS')
     partition.moveTo(otherNode)
+    // The other leader also ends the transaction, so that the next batch has to be verified.
+    const producer = { producerId: 7, producerEpoch: 0 }
+    await partition.append(transactionalBatch({ ...producer, baseSequence: 0, values: ['x'] }), -1)
+    await partition.appendMarker({ ...producer, coordinatorEpoch: 0, isCommit: true })
     partition.moveTo(1 as NodeId)
     send(1)
     await answer('NONE')
-    assert.equal(told.at(-1), '7/0 1: at 0')
+    assert.equal(told.at(-1), '7/0 1: at 2')
   })
 
   it('is asked about again when the marker has overtaken the answer', async () => {
-    const { partition, questions, told, send, answer, end } = world()
+    const { partition, questions, told, send, answer, end } = await world()
     send(0)
     assert.equal(await end(), 'NONE')
     await answer('NONE')
@@ -107,7 +111,7 @@ describe('a transactional batch', () => {
   })
 
   it('is asked about when the marker of an open transaction is on its way', async () => {
-    const { partition, questions, told, send, answer, end } = world()
+    const { partition, questions, told, send, answer, end } = await world()
     send(0)
     await answer('NONE')
     const marked = Promise.withResolvers<AppendOutcome>()
@@ -124,7 +128,7 @@ describe('a transactional batch', () => {
   })
 
   it('is not appended on an answer from before another leader', async () => {
-    const { partition, told, send, answer } = world()
+    const { partition, told, send, answer } = await world()
     send(0)
     partition.moveTo(otherNode)
     partition.moveTo(1 as NodeId)
@@ -133,7 +137,7 @@ describe('a transactional batch', () => {
   })
 
   it('of a transaction with its own epoch has nothing to do with a marker of the one before', async () => {
-    const { told, send, answer, end } = world()
+    const { told, send, answer, end } = await world()
     send(0, { producerEpoch: 1 })
     await end({ producerEpoch: 1, transactionVersion: 2 })
     await answer('NONE')
@@ -141,7 +145,7 @@ describe('a transactional batch', () => {
   })
 
   it('of a new epoch is asked for anew', async () => {
-    const { partition, questions, told, send, answer } = world()
+    const { partition, questions, told, send, answer } = await world()
     send(0)
     await answer('NONE')
     await partition.appendMarker({ producerId: 7, producerEpoch: 1, coordinatorEpoch: 0, isCommit: true })
@@ -154,7 +158,7 @@ describe('a transactional batch', () => {
   })
 
   it('joins no transaction that came out of an object store without its end', async () => {
-    const { partition, restored, told, send, answer } = world()
+    const { partition, restored, told, send, answer } = await world()
     send(0)
     await answer('NONE')
     restored.end = partition.logEndOffset

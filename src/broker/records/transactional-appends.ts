@@ -120,10 +120,10 @@ export class TransactionalAppends {
   #isLeftOpen({ topic, partition, batch }: TransactionalBatch): boolean {
     const { storage } = this.#parts
     const { history } = storage
-    const open = history === undefined ? null : partition.openTransaction(batch.header.producerId)
+    const open = partition.openTransaction(batch.header.producerId)
     const topicId = open === null ? undefined : storage.topicByName(topic)?.id
     if (open === null || topicId === undefined) return false
-    return open.firstOffset < (history?.restoredEnd({ topicId, index: partition.index }) ?? 0)
+    return open.firstOffset < (history.restoredEnd({ topicId, index: partition.index }) ?? 0)
   }
 
   #outcome({ partition, batch, acks }: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {

@@ -68,7 +68,7 @@ export class ForwardedAppends {
     const { leader } = place.round
     const view = ZoneView.of(context)
     if (leader === storage.nodeId) {
-      if (view !== null && partition.isStored === true) partition.noteZone?.(view.zone, records?.length ?? 0)
+      if (view !== null && partition.isStored) partition.noteZone(view.zone, records?.length ?? 0)
       return appendProduced(batch, place, context.parts)
     }
     if (view?.isRelayedHere(partition) === true) return this.#forward(batch, place, view.zone, true)

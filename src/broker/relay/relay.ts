@@ -78,7 +78,7 @@ export class Relay implements Relaying {
     const { storage, clock, readHere, serve } = parts
     const calls = () => this.#calls
     const nextId = () => this.#nextId()
-    const mayWait = () => !this.#isClosed && storage.isCutOff !== true
+    const mayWait = () => !this.#isClosed && !storage.isCutOff
     this.#appends = new ForwardedAppends({ storage, clock, calls, nextRoundId: nextId, mayWait })
     this.#envelopes = new Envelopes({ calls, nextId, mayWait })
     const receive = handler({
@@ -137,7 +137,7 @@ export class Relay implements Relaying {
    */
   #closeIfCutOff(route: Route, { connection }: RequestContext): void {
     const { storage, clock } = this.#parts
-    const isCutOff = storage.isCutOff === true || (this.#madeCalls?.unreachableMs ?? 0) >= unreachableMsMax
+    const isCutOff = storage.isCutOff || (this.#madeCalls?.unreachableMs ?? 0) >= unreachableMsMax
     if (!isCutOff) return void this.#cutOffSinceMs.delete(connection)
     const sinceMs = this.#cutOffSinceMs.get(connection) ?? clock.monotonicMs()
     this.#cutOffSinceMs.set(connection, sinceMs)

@@ -91,7 +91,7 @@ function appendHere(
   const topic = storage.topicById(topicId)
   const partition = topic?.partitions[index]
   if (topic === undefined || partition?.leader !== storage.nodeId) return notLeaderYet
-  if (partition.isStored === true) partition.noteZone?.(zone, records?.length ?? 0)
+  if (partition.isStored) partition.noteZone(zone, records?.length ?? 0)
   const untilMs = clock.monotonicMs() + timeoutMs
   const batch = { topic, partition, records, acks: acks as Acks, produceVersion, transactionalId, untilMs }
   return appendProduced(batch, place, parts)

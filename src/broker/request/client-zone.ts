@@ -76,7 +76,7 @@ export class ZoneView {
   }
 
   #isWrittenOutside({ isStored, leader, topicId }: PartitionStore): boolean {
-    if (isStored !== true || !this.#outside.has(leader)) return false
+    if (!isStored || !this.#outside.has(leader)) return false
     return this.#asker.parts.storage.topicById(topicId)?.internal === false
   }
 }

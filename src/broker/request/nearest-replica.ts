@@ -53,9 +53,8 @@ export class ReadReferrals {
       const { partition, from } = want
       // Do not redirect an offset that is out of range, because only the leader may report that error.
       if (partition === null || from < partition.logStartOffset || from > partition.highWatermark) return want
-      const relay = partition.isStored === true ? relayFor(partition, rack, context) : null
-      const candidates =
-        relay === null ? (partition.readReplicas?.(from).filter(nodeId => near.has(nodeId)) ?? []) : [relay]
+      const relay = partition.isStored ? relayFor(partition, rack, context) : null
+      const candidates = relay === null ? partition.readReplicas(from).filter(nodeId => near.has(nodeId)) : [relay]
       if (candidates.length === 0 || !this.#mayRefer(context.connection, partition, want)) return want
       if (relay !== null) context.parts.relaying?.noteRack(context, rack)
       const { highWatermark, lastStableOffset, logStartOffset, index } = partition
@@ -108,7 +107,7 @@ export function followedPartition(
   const partition = topic.partitions[index]
   if (partition === undefined || partition.leader === storage.nodeId) return nothingFound(refusal)
   if (currentLeaderEpoch < 0 || currentLeaderEpoch === partition.leaderEpoch) {
-    return partition.isReadReplica === true ? partition : backToLeader(partition, context)
+    return partition.isReadReplica ? partition : backToLeader(partition, context)
   }
   // Without a lease, return NOT_LEADER_OR_FOLLOWER. The Java client retries UNKNOWN_LEADER_EPOCH at the same node, and
   // a partitioned node will never learn the epoch.
@@ -119,7 +118,7 @@ export function whenStableKnown(wanted: readonly Wanted[]): Promise<unknown> {
   const unknown = wanted.filter(
     want => want.isFollowed && want.isCommitted && want.partition?.lastStableOffset === null,
   )
-  return Promise.all(unknown.map(({ partition }) => partition?.learnStableOffset?.()))
+  return Promise.all(unknown.map(({ partition }) => partition?.learnStableOffset()))
 }
 
 /**

@@ -51,7 +51,7 @@ export function sharedBrokerOf(asker: Asker): NodeEndpoint | null {
 
 /** Whether the node is up and accepts forwarded requests. Nodes of earlier releases do not. */
 export function takesForwarded(storage: Storage, nodeId: NodeId): boolean {
-  return storage.nodes().some(node => node.nodeId === nodeId && node.isUp && (node.featureLevel ?? 0) >= forwarding)
+  return storage.nodes().some(node => node.nodeId === nodeId && node.isUp && node.featureLevel >= forwarding)
 }
 
 /** Whether another node leads the partition and accepts forwarded requests. */

@@ -48,7 +48,7 @@ export function factorProblem(storage: Storage, factor: number): string | null {
  * sufficient, and for other topics.
  */
 export function fewReplicasProblem(storage: Storage, name: string, replicationFactor: number): string | null {
-  const due = storage.health?.replicasDue({ name, replicationFactor }) ?? 0
+  const due = storage.health.replicasDue({ name, replicationFactor })
   if (due === 0) return null
   const config = name === offsetsTopicName ? 'offsets.topic' : 'transaction.state.log'
   return `The brokers keep ${due} replicas of ${name}, by ${config}.replication.factor. A drain lowers that automatically.`

@@ -1,4 +1,4 @@
-/** A broker over storage in memory, and a client that talks to it in whole frames, as over a connection. */
+/** A broker over the real engine (`test-storage.ts`) in virtual time, and a client that talks to it in whole frames, as over a connection. */
 
 import { assembleBroker } from '../../assembly/broker.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -17,7 +17,7 @@ import type { Access } from '../access/api-permissions.ts'
 import type { Broker, RequestFacts } from '../broker.ts'
 import type { ConnectionContext } from '../request/context.ts'
 import { inlineCompute } from './inline-compute.ts'
-import { MemoryStorage } from './memory-storage.ts'
+import { TestStorage } from './test-storage.ts'
 
 export const advertised = { host: 'broker.example', port: 19092 }
 
@@ -37,7 +37,7 @@ export const noCompute: Compute = { ...inlineCompute, decompress: nothing, times
 
 export interface TestBroker extends TestClient {
   readonly broker: Broker
-  readonly storage: MemoryStorage
+  readonly storage: TestStorage
   readonly clock: ManualClock
   readonly faults: { readonly error: unknown; readonly request: RequestFacts }[]
 }
@@ -52,10 +52,10 @@ export interface TestClient {
 
 export type Asker = Partial<ConnectionContext>
 
-export function testBroker(set: Record<string, string> = {}, access?: Access): TestBroker {
+export async function testBroker(set: Record<string, string> = {}, access?: Access): Promise<TestBroker> {
   const clock = new ManualClock()
   const configs = brokerConfigs(set)
-  return brokerOn(new MemoryStorage(clock, configs), clock, configs, access)
+  return brokerOn(await TestStorage.open(clock, configs), clock, configs, access)
 }
 
 /** Another broker on what a former one has stored; the former one is not asked any more. */
@@ -63,7 +63,7 @@ export function restarted({ storage, clock }: TestBroker): TestBroker {
   return brokerOn(storage, clock, brokerConfigs(), undefined)
 }
 
-function brokerOn(storage: MemoryStorage, clock: ManualClock, configs: BrokerConfigs, access?: Access): TestBroker {
+function brokerOn(storage: TestStorage, clock: ManualClock, configs: BrokerConfigs, access?: Access): TestBroker {
   const faults: TestBroker['faults'] = []
   const broker = assembleBroker({
     storage,

@@ -1,4 +1,4 @@
-/** Several brokers over one storage in memory (`memory-cluster.ts`), each with a client, and the calls between them. */
+/** Several brokers over one engine (`scripted-cluster.ts`), each with a client, and the calls between them. */
 import { assembleBroker } from '../../assembly/broker.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -9,18 +9,18 @@ import { sleep } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import type { Broker } from '../broker.ts'
-import { MemoryCluster, type MemoryNode } from './memory-cluster.ts'
+import { ScriptedCluster, type ScriptedNode } from './scripted-cluster.ts'
 import { clientOf, noCompute, type TestClient } from './test-broker.ts'
 
 export interface TestNode extends TestClient {
   readonly broker: Broker
-  readonly storage: MemoryNode
+  readonly storage: ScriptedNode
   readonly clock: ManualClock
 }
 
 export class TestCluster {
-  readonly clock = new ManualClock()
-  readonly cluster: MemoryCluster
+  readonly clock: ManualClock
+  readonly cluster: ScriptedCluster
   readonly faults: unknown[] = []
   /** Frames between nodes that are lost: the request, or the answer to what was done. */
   loses: 'nothing' | 'requests' | 'answers' = 'nothing'
@@ -30,10 +30,16 @@ export class TestCluster {
   readonly #nodes = new Map<number, TestNode>()
   #starts = 0
 
-  constructor(count: number, set: Record<string, string> = {}) {
+  private constructor(clock: ManualClock, cluster: ScriptedCluster, set: Record<string, string>) {
+    this.clock = clock
+    this.cluster = cluster
     this.#set = set
-    this.cluster = new MemoryCluster(this.clock, brokerConfigs(set), count)
-    for (let id = 1; id <= count; id++) this.start(id)
+    for (const id of cluster.nodes.keys()) this.start(id)
+  }
+
+  static async open(count: number, set: Record<string, string> = {}): Promise<TestCluster> {
+    const clock = new ManualClock()
+    return new TestCluster(clock, await ScriptedCluster.open(clock, brokerConfigs(set), count), set)
   }
 
   node(id: number): TestNode {

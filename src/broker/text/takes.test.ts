@@ -19,7 +19,7 @@ const { TAKES_SEEDS = 8 } = process.env
 
 /** Three nodes; the group `text` is coordinated by node `home`, the topic `logs` led by node 1. */
 async function scene(count: number) {
-  const all = new TestCluster(3, { 'offsets.topic.num.partitions': String(offsetsPartitions) })
+  const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': String(offsetsPartitions) })
   const texts = new Map<number, TextDoor>()
   const open = (id: number) => {
     const { broker, storage } = all.node(id)

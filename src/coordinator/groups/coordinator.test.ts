@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { noTopicId, offset, type TopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import { MemoryStorage } from '../../broker/testing/memory-storage.ts'
 import { settle } from '../../broker/testing/test-broker.ts'
+import { TestStorage } from '../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
@@ -16,11 +16,11 @@ interface SceneOptions {
   readonly bounds?: Partial<CoordinatorBounds>
 }
 
-function scene({ set = {}, bounds = {} }: SceneOptions = {}) {
+async function scene({ set = {}, bounds = {} }: SceneOptions = {}) {
   const clock = new ManualClock()
   const configs = brokerConfigs({ 'offsets.topic.num.partitions': '2', ...set })
-  const storage = new MemoryStorage(clock, configs)
-  const { id } = storage.add('tides')
+  const storage = await TestStorage.open(clock, configs)
+  const { id } = await storage.add('tides')
   const reports: string[] = []
   const fatal: unknown[] = []
   const start = () =>
@@ -106,7 +106,7 @@ test("a group belongs to the partition that Kafka's rule says", () => {
 
 describe('the topic of offsets', () => {
   test('is made when a group is first looked for, once, as the configs say', async () => {
-    const { storage, groups } = scene({ set: { 'offsets.topic.segment.bytes': '2000000' } })
+    const { storage, groups } = await scene({ set: { 'offsets.topic.segment.bytes': '2000000' } })
     assert.equal(storage.created.length, 0)
     assert.deepEqual(await Promise.all([groups.find('g'), groups.find('h'), groups.find('g')]), [
       'NONE',
@@ -120,7 +120,7 @@ describe('the topic of offsets', () => {
   })
 
   test('is not made by questions', async () => {
-    const { storage, groups } = scene()
+    const { storage, groups } = await scene()
     assert.deepEqual((await groups.fetchOffsets(fetchAll('g'))).partitions, [])
     assert.equal((await groups.describe('g')).state, 'Dead')
     assert.deepEqual(await groups.list(), { error: 'NONE', groups: [] })
@@ -131,7 +131,7 @@ describe('the topic of offsets', () => {
   })
 
   test('that cannot be made is a reason to try again', async () => {
-    const { storage, groups } = scene()
+    const { storage, groups } = await scene()
     storage.createRefusal = { error: 'KAFKA_STORAGE_ERROR', message: 'full' }
     assert.equal(await groups.find('g'), 'COORDINATOR_NOT_AVAILABLE')
     assert.equal((await groups.join(join)).error, 'COORDINATOR_NOT_AVAILABLE')
@@ -141,7 +141,7 @@ describe('the topic of offsets', () => {
   })
 
   test('that takes too long is a reason to try again', async () => {
-    const { storage, groups, clock } = scene()
+    const { storage, groups, clock } = await scene()
     const made = Promise.withResolvers<void>()
     storage.creating = made.promise
     const finding = groups.find('g')
@@ -155,7 +155,7 @@ describe('the topic of offsets', () => {
 
 describe('a group', () => {
   test('rebalances, commits as a member, and is there after a restart, with its member', async () => {
-    const { clock, start, groups } = scene()
+    const { clock, start, groups } = await scene()
     const member = await becomeMember(groups, clock)
     assert.deepEqual((await groups.commit(commit('g', 7, member))).errors, ['NONE'])
     const wrong = commit('g', 8, { ...member, generation: member.generation + 1 })
@@ -179,7 +179,7 @@ describe('a group', () => {
   })
 
   test('keeps what it was told although the bytes of the requests are gone', async () => {
-    const { clock, groups } = scene()
+    const { clock, groups } = await scene()
     const metadata = Buffer.from('mine')
     const { memberId } = await groups.join(join)
     const joining = groups.join({ ...join, memberId, protocols: [{ name: 'range', metadata }] })
@@ -189,7 +189,7 @@ describe('a group', () => {
   })
 
   test('whose member is silent loses it', async () => {
-    const { clock, groups } = scene()
+    const { clock, groups } = await scene()
     const member = await becomeMember(groups, clock)
     await clock.run(9_000)
     assert.equal((await groups.heartbeat(member)).error, 'NONE')
@@ -201,7 +201,7 @@ describe('a group', () => {
   })
 
   test('is told of a commit when that is durable, and tells of it not before', async () => {
-    const { storage, groups } = scene()
+    const { storage, groups } = await scene()
     await groups.find('g')
     for (const partition of storage.topicByName(offsetsTopicName)?.partitions ?? []) partition.hold()
     let answered = false
@@ -218,7 +218,7 @@ describe('a group', () => {
   })
 
   test('that is deleted stays away', async () => {
-    const { clock, start, groups } = scene()
+    const { clock, start, groups } = await scene()
     await groups.commit(commit('g', 5))
     assert.equal((await groups.deleteGroup('g')).error, 'NONE')
     assert.equal((await groups.describe('g')).error, 'GROUP_ID_NOT_FOUND')
@@ -230,7 +230,7 @@ describe('a group', () => {
   })
 
   test('loses single offsets when told to', async () => {
-    const { groups } = scene()
+    const { groups } = await scene()
     await groups.commit(commit('g', 5))
     const deleted = await groups.deleteOffsets('g', [{ topic: 'tides', partition: 0 }])
     assert.deepEqual(deleted, { error: 'NONE', partitions: ['NONE'], offsets: 1 })
@@ -238,7 +238,7 @@ describe('a group', () => {
   })
 
   test('without members loses what is older than the retention', async () => {
-    const { clock, groups } = scene({ set: { 'offsets.retention.minutes': '10' } })
+    const { clock, groups } = await scene({ set: { 'offsets.retention.minutes': '10' } })
     await groups.commit(commit('g', 5))
     await clock.run(600_000 - 1)
     assert.equal(await committedOffset(groups, 'g'), 5)
@@ -247,7 +247,7 @@ describe('a group', () => {
   })
 
   test('does not begin where there are too many of which nothing is durable', async () => {
-    const { groups } = scene({ bounds: { fleetingMax: 2 } })
+    const { groups } = await scene({ bounds: { fleetingMax: 2 } })
     for (const groupId of ['a', 'b']) {
       assert.equal((await groups.join({ ...join, groupId })).error, 'MEMBER_ID_REQUIRED')
     }
@@ -257,7 +257,7 @@ describe('a group', () => {
   })
 
   test('takes nobody whose bytes are too many, until others are gone', async () => {
-    const { clock, groups } = scene({ bounds: { memberBytesMax: 10_000 } })
+    const { clock, groups } = await scene({ bounds: { memberBytesMax: 10_000 } })
     const fat = { protocols: [{ name: 'range', metadata: Buffer.alloc(5_000) }], requiresKnownMember: false }
     const first = groups.join({ ...join, ...fat, groupId: 'a' })
     await clock.run(10)
@@ -271,7 +271,7 @@ describe('a group', () => {
   })
 
   test('counts with its name and all that is kept for it, as long as anybody is in it or about to be', async () => {
-    const { clock, groups } = scene({ bounds: { memberBytesMax: 100_000 } })
+    const { clock, groups } = await scene({ bounds: { memberBytesMax: 100_000 } })
     const long = 'g'.repeat(30_000)
     const errors = []
     for (const i of [1, 2, 3, 4]) errors.push((await groups.join({ ...join, groupId: `${long}${i}` })).error)
@@ -285,7 +285,7 @@ describe('a group', () => {
   })
 
   test('sends requests away when too many wait', async () => {
-    const { storage, groups } = scene({ bounds: { waitingMax: 3 } })
+    const { storage, groups } = await scene({ bounds: { waitingMax: 3 } })
     await groups.find('g')
     for (const partition of storage.topicByName(offsetsTopicName)?.partitions ?? []) partition.hold()
     const waiting = [1, 2, 3].map(at => groups.commit(commit('g', at)))
@@ -298,7 +298,7 @@ describe('a group', () => {
 
 describe('while a partition is loaded', () => {
   const loading = async () => {
-    const all = scene()
+    const all = await scene()
     await all.groups.commit(commit('g', 5))
     await all.groups.close()
     const partitions = all.storage.topicByName(offsetsTopicName)?.partitions ?? []
@@ -356,7 +356,7 @@ describe('while a partition is loaded', () => {
 
 describe('the end', () => {
   test('answers who waits, and leaves no timer', async () => {
-    const { clock, storage, groups } = scene()
+    const { clock, storage, groups } = await scene()
     const member = await becomeMember(groups, clock)
     // A second member makes the first one's group rebalance; it waits for that one.
     const { memberId } = await groups.join(join)
@@ -375,7 +375,7 @@ describe('the end', () => {
   })
 
   test('comes when the storage breaks: nobody is answered as if nothing had happened', async () => {
-    const { storage, groups, fatal } = scene()
+    const { storage, groups, fatal } = await scene()
     await groups.commit(commit('g', 5))
     const fault = new Error('the sync failed')
     for (const partition of storage.topicByName(offsetsTopicName)?.partitions ?? []) partition.fault = fault
@@ -395,7 +395,7 @@ describe('a topic that is deleted', () => {
   }
 
   test('takes its offsets along', async () => {
-    const { id, groups } = scene()
+    const { id, groups } = await scene()
     await groups.commit(committedTo(id))
     groups.topicDeleted('tides', id)
     await settle()
@@ -403,33 +403,33 @@ describe('a topic that is deleted', () => {
   })
 
   test('and made again has none of them, although it is not yet durable that they are gone, or never will be', async () => {
-    const { storage, id, groups } = scene()
+    const { storage, id, groups } = await scene()
     await groups.commit(committedTo(id))
     const offsets = storage.topicByName(offsetsTopicName)!.partitions[partitionFor('g', 2)]!
     offsets.hold()
     await storage.deleteTopic(id)
     groups.topicDeleted('tides', id)
     await settle()
-    storage.add('tides')
+    await storage.add('tides')
     assert.deepEqual((await groups.fetchOffsets(fetchAll('g'))).partitions, [])
     const asked = { ...fetchAll('g'), partitions: [{ topic: 'tides', partition: 0 }] }
     assert.equal((await groups.fetchOffsets(asked)).partitions[0]?.offset, -1)
   })
 
   test('takes them along at the next start, when the process ended in between', async () => {
-    const { clock, storage, id, groups, start } = scene()
+    const { clock, storage, id, groups, start } = await scene()
     await groups.commit(committedTo(id))
     await groups.close()
     await storage.deleteTopic(id)
-    storage.add('tides')
+    await storage.add('tides')
     const next = start()
     await clock.run(10)
     assert.equal(await committedOffset(next, 'g'), -1)
   })
 
   test('while a commit waits for the first partition to be made takes nothing that could go with it', async () => {
-    const { storage, id, groups } = scene()
-    const other = storage.add('ebb')
+    const { storage, id, groups } = await scene()
+    const other = await storage.add('ebb')
     const making = Promise.withResolvers<void>()
     storage.creating = making.promise
     const [gone] = committedTo(id).offsets
@@ -438,7 +438,7 @@ describe('a topic that is deleted', () => {
     await settle()
     await storage.deleteTopic(id)
     groups.topicDeleted('tides', id)
-    storage.add('tides')
+    await storage.add('tides')
     making.resolve()
     assert.deepEqual(await committing, { errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'NONE'] })
     const { partitions } = await groups.fetchOffsets(fetchAll('g'))
@@ -449,10 +449,10 @@ describe('a topic that is deleted', () => {
   })
 
   test('leaves those that were committed of the one that came after it', async () => {
-    const { clock, storage, id, groups, start } = scene()
+    const { clock, storage, id, groups, start } = await scene()
     await groups.commit(committedTo(id))
     await storage.deleteTopic(id)
-    await groups.commit(committedTo(storage.add('tides').id))
+    await groups.commit(committedTo((await storage.add('tides')).id))
     groups.topicDeleted('tides', id)
     await settle()
     assert.equal(await committedOffset(groups, 'g'), 5)
@@ -464,7 +464,7 @@ describe('a topic that is deleted', () => {
 })
 
 test('damage of the log is reported, and the rest is there', async () => {
-  const { clock, storage, groups, start, reports } = scene({ set: { 'offsets.topic.num.partitions': '1' } })
+  const { clock, storage, groups, start, reports } = await scene({ set: { 'offsets.topic.num.partitions': '1' } })
   for (let i = 0; i < 3; i++) await groups.commit(commit(`g${i}`, 5))
   await groups.close()
   const [partition] = storage.topicByName(offsetsTopicName)?.partitions ?? []

@@ -499,7 +499,7 @@ export class GroupCoordinator implements AsyncDisposable {
           staged,
           lossMeans: 'groups may resume at older offsets than they committed',
           setBack: settingBack(storage, { topicId: topic.id, index }),
-          whenStored: () => storage.history?.whenStored({ topicId: topic.id, index }) ?? Promise.resolve(true),
+          whenStored: () => storage.history.whenStored({ topicId: topic.id, index }),
           report: onReport,
           fail,
         }),

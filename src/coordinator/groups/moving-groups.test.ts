@@ -24,7 +24,7 @@ import { partitionFor } from '../state/topic-manager.ts'
 const partition = partitionFor('g', 2)
 
 async function scene(nodes = 3, set: Record<string, string> = {}) {
-  const all = new TestCluster(nodes, { 'offsets.topic.num.partitions': '2', ...set })
+  const all = await TestCluster.open(nodes, { 'offsets.topic.num.partitions': '2', ...set })
   const { storage } = all.node(1)
   const spec = { name: 't', partitions: 3, replicationFactor: Math.min(nodes, 3), configs: new Map() }
   await storage.createTopic(spec)
@@ -189,7 +189,7 @@ describe('the topic of offsets', () => {
   })
 
   test('that another node made is not made again', async () => {
-    const all = new TestCluster(3, { 'offsets.topic.num.partitions': '2' })
+    const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': '2' })
     all.node(2).storage.fallBehind()
     const owner = await coordinatorOf(all.node(1))
     assert.equal(await coordinatorOf(all.node(2)), owner)

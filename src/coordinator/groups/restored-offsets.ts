@@ -20,15 +20,15 @@ export function settingBack(
   const { history } = storage
   return (record, at) => {
     if (record.of === 'group' || record.value === null) return record
-    const restored = history?.restoredEnd(own) ?? null
+    const restored = history.restoredEnd(own)
     // A record written after the restore needs no adjustment.
     if (restored === null || at >= restored) return record
     if (record.of === 'kind') {
       const setBack = kindOfRecord(record.type)?.setBack
-      return setBack?.(record, (topicId, index) => history?.restoredEnd({ topicId, index }) ?? null) ?? record
+      return setBack?.(record, (topicId, index) => history.restoredEnd({ topicId, index })) ?? record
     }
     const topicId = storage.topicByName(record.topic)?.id
-    const end = topicId === undefined ? null : (history?.restoredEnd({ topicId, index: record.partition }) ?? null)
+    const end = topicId === undefined ? null : history.restoredEnd({ topicId, index: record.partition })
     if (end === null || record.value.offset <= end) return record
     return { ...record, value: { ...record.value, offset: end } }
   }

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { noTopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import { MemoryCluster } from '../../broker/testing/memory-cluster.ts'
-import { MemoryStorage } from '../../broker/testing/memory-storage.ts'
+import { ScriptedCluster } from '../../broker/testing/scripted-cluster.ts'
 import { settle } from '../../broker/testing/test-broker.ts'
+import { TestStorage } from '../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
@@ -40,11 +40,11 @@ async function offsetsIn(groups: GroupCoordinator, partitions = [0], requireStab
   return found.map(({ offset, error }) => (error === 'UNSTABLE_OFFSET_COMMIT' ? 'unstable' : offset))
 }
 
-function scene(bounds: Partial<CoordinatorBounds> = {}) {
+async function scene(bounds: Partial<CoordinatorBounds> = {}) {
   const clock = new ManualClock()
   const configs = brokerConfigs({ 'offsets.topic.num.partitions': '2' })
-  const storage = new MemoryStorage(clock, configs)
-  storage.add('tides', 2)
+  const storage = await TestStorage.open(clock, configs)
+  await storage.add('tides', 2)
   const start = () => new GroupCoordinator({ storage, clock, random: new Prng(1), configs, bounds })
   const log = () => storage.topicByName(offsetsTopicName)!.partitions[partitionFor('g', 2)]!
   /** The coordinator that takes over from another. */
@@ -65,7 +65,7 @@ async function isLoaded(groups: GroupCoordinator): Promise<boolean> {
 
 describe('offsets in a transaction', () => {
   test('hold when it commits, whoever coordinates between the steps', async () => {
-    const { start, after } = scene()
+    const { start, after } = await scene()
     let groups = start()
     const partition = (await groups.partitionOf('g'))!
     assert.deepEqual((await groups.commit(request(1))).errors, ['NONE'])
@@ -87,7 +87,7 @@ describe('offsets in a transaction', () => {
   })
 
   test('survive the rewriting of the log, however often', async () => {
-    const { start, after, log } = scene({ rewriteBytesMin: 3000 })
+    const { start, after, log } = await scene({ rewriteBytesMin: 3000 })
     let groups = start()
     const partition = (await groups.partitionOf('g'))!
     assert.deepEqual((await groups.stage(staged(5), isIn)).errors, ['NONE'])
@@ -106,7 +106,7 @@ describe('offsets in a transaction', () => {
   })
 
   test('are taken without a question where something of it lies already, and only there', async () => {
-    const { start } = scene()
+    const { start } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
     const asked: number[] = []
@@ -127,7 +127,7 @@ describe('offsets in a transaction', () => {
   })
 
   test('are not staged on an answer that the marker has overtaken', async () => {
-    const { start, log } = scene()
+    const { start, log } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
     const answers = [Promise.withResolvers<KafkaErrorName>(), Promise.withResolvers<KafkaErrorName>()]
@@ -153,26 +153,25 @@ describe('offsets in a transaction', () => {
   })
 
   test('are staged at once though the marker of the transaction before comes late, where each has its own epoch', async () => {
-    const { start } = scene()
-    const groups = start()
-    const partition = (await groups.partitionOf('g'))!
-    for (const [higher, questions] of [
-      [0, 1],
-      [1, 2],
+    // A marker with a higher epoch ends this very transaction. The coordinator is asked again, and the log fences the producer.
+    for (const [higher, questions, error] of [
+      [0, 1, 'NONE'],
+      [1, 2, 'INVALID_PRODUCER_EPOCH'],
     ] as const) {
+      const groups = (await scene()).start()
+      const partition = (await groups.partitionOf('g'))!
       const marker = { ...abort, producerEpoch: producer.producerEpoch + higher, transactionVersion: 2 }
       let asked = 0
       const { errors } = await groups.stage(staged(1), async () => {
         if (++asked === 1) await groups.appendMarker(partition, marker)
         return 'NONE'
       })
-      assert.deepEqual([errors, asked], [['NONE'], questions])
-      await groups.appendMarker(partition, { ...marker, producerEpoch: marker.producerEpoch + 1 })
+      assert.deepEqual([errors, asked], [[error], questions])
     }
   })
 
   test('are all that a group begins anew with that is deleted while the marker is on its way', async () => {
-    const { start, log } = scene()
+    const { start, log } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
     const [place] = request(1).offsets
@@ -191,14 +190,14 @@ describe('offsets in a transaction', () => {
   })
 
   test('of a topic that went meanwhile go when it commits', async () => {
-    const { storage, start, after } = scene()
+    const { storage, start, after } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
     const { id } = storage.topicByName('tides')!
     await groups.stage(staged(5, { offsets: [{ ...request(5).offsets[0]!, topicId: id }] }), isIn)
     await storage.deleteTopic(id)
     groups.topicDeleted('tides', id)
-    storage.add('tides', 2)
+    await storage.add('tides', 2)
     assert.equal(await groups.appendMarker(partition, commit), 'NONE')
     assert.deepEqual(await offsetsIn(groups), [-1])
     await settle()
@@ -206,13 +205,13 @@ describe('offsets in a transaction', () => {
   })
 
   test('leave the positions in a topic alone that was made anew with the same name', async () => {
-    const { storage, start, after } = scene()
+    const { storage, start, after } = await scene()
     const groups = start()
     const partition = (await groups.partitionOf('g'))!
     const of = (at: number) => [{ ...request(at).offsets[0]!, topicId: storage.topicByName('tides')!.id }]
     await groups.stage(staged(5, { offsets: of(5) }), isIn)
     await storage.deleteTopic(storage.topicByName('tides')!.id)
-    storage.add('tides', 2)
+    await storage.add('tides', 2)
     await groups.commit(request(3, { offsets: of(3) }))
     assert.equal(await groups.appendMarker(partition, commit), 'NONE')
     assert.deepEqual(await offsetsIn(groups), [3])
@@ -220,7 +219,7 @@ describe('offsets in a transaction', () => {
   })
 
   test('are ended only where they lie', async () => {
-    const { start } = scene()
+    const { start } = await scene()
     const groups = start()
     assert.equal(await groups.appendMarker(0, commit), 'UNKNOWN_TOPIC_OR_PARTITION')
     await groups.partitionOf('g')
@@ -238,7 +237,7 @@ async function storm(seed: number): Promise<void> {
   const prng = new Prng(seed)
   const clock = new ManualClock()
   const configs = brokerConfigs({ 'offsets.topic.num.partitions': '1' })
-  const cluster = new MemoryCluster(clock, configs, 3)
+  const cluster = await ScriptedCluster.open(clock, configs, 3)
   const spec = { name: 'tides', partitions: 6, replicationFactor: 3, configs: new Map() }
   await cluster.node(1).createTopic(spec)
   const fatal: unknown[] = []

@@ -14,9 +14,9 @@ import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQ
 
 const onePartition = { 'offsets.topic.num.partitions': '1' }
 
-function scene() {
-  const node = testBroker(onePartition)
-  const { id: topicId } = node.storage.add('jobs', 2)
+async function scene() {
+  const node = await testBroker(onePartition)
+  const { id: topicId } = await node.storage.add('jobs', 2)
   const log = () => node.storage.topicByName(offsetsTopicName)!.partitions[0]!
   return { node, log, id: { topicId, partition: 0 }, store: node.broker.queueStore }
 }
@@ -27,7 +27,7 @@ async function summaries(store: QueueStore) {
 }
 
 test('the start is set once, and each load fences the owner before it, also across a restart', async () => {
-  const { node, store, id } = scene()
+  const { node, store, id } = await scene()
   assert.equal((await store.load('g', { ...id, leaderEpoch: 0, start: null })).error, 'OFFSET_NOT_AVAILABLE')
   assert.equal(await summaries(store), 'GROUP_ID_NOT_FOUND')
   const first = await own(store, id, { start: 5, leaderEpoch: 3 })
@@ -44,7 +44,7 @@ test('the start is set once, and each load fences the owner before it, also acro
 })
 
 test('an acknowledgement writes at most 150 bytes, and rounds of many partitions share an append', async t => {
-  const { store, id, log } = scene()
+  const { store, id, log } = await scene()
   const groupId = 'order-mail-senders'
   const start = 5_000_000_000
   const owners = await Promise.all([0, 1].map(partition => own(store, { ...id, partition }, { groupId, start })))
@@ -59,12 +59,12 @@ test('an acknowledgement writes at most 150 bytes, and rounds of many partitions
 })
 
 test('a deleted topic takes its queues along, and a new topic of that name starts anew', async () => {
-  const { node, store, id } = scene()
+  const { node, store, id } = await scene()
   const owner = await own(store, id, { start: 7 })
   await node.ask(apis.deleteTopics, 4, { topicNames: ['jobs'], timeoutMs: 1000 })
   assert.equal(await owner.write({ frontier: 9 }), 'FENCED_STATE_EPOCH')
   assert.equal((await store.load('g', { ...id, leaderEpoch: 0, start: offset(0) })).error, 'UNKNOWN_TOPIC_ID')
-  const again = node.storage.add('jobs').id
+  const again = (await node.storage.add('jobs')).id
   await own(store, { topicId: again, partition: 0 }, { start: 2 })
   assert.deepEqual(await summaries(store), [[2, 2, 0]])
   // This deletion is one that the coordinator misses.
@@ -73,7 +73,7 @@ test('a deleted topic takes its queues along, and a new topic of that name start
 })
 
 test('a restore cuts the state back to the end of the partition, and a second restore does not undo that', async () => {
-  const { node, store, id, log } = scene()
+  const { node, store, id, log } = await scene()
   await (await own(store, id)).write({ frontier: 100, finished: [{ from: 1, to: 100 }] })
   const restore = (before: TestBroker, end: number) => {
     const logEnd = log().highWatermark
@@ -93,7 +93,7 @@ test('a restore cuts the state back to the end of the partition, and a second re
 })
 
 test('a state of megabytes survives rewrites of the log and a new coordinator, and another node loads it in portions', async () => {
-  const nodes = new TestCluster(3, onePartition)
+  const nodes = await TestCluster.open(3, onePartition)
   await nodes.node(1).storage.createTopic({ name: 'jobs', partitions: 1, replicationFactor: 3, configs: new Map() })
   const id = { topicId: nodes.node(1).storage.topicByName('jobs')!.id, partition: 0 }
   const store = nodes.node(3).broker.queueStore
@@ -125,7 +125,7 @@ test('a state of megabytes survives rewrites of the log and a new coordinator, a
 })
 
 test('clients cannot send the internal requests', async () => {
-  const { node } = scene()
+  const { node } = await scene()
   const body = { groupId: 'g', topicId: 'ab'.repeat(16) as TopicId, partition: 0, leaderEpoch: 0, start: 0 }
   const all = { ...body, ownerEpoch: 1, fromPage: 0, round: 1, changes: [], queues: [] }
   for (const api of [claimQueueApi, readQueueApi, writeQueuesApi, summarizeQueuesApi, fenceQueuesApi])

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { TidelogError } from '../../base/errors.ts'
 import { noTopicId, type Offset, offset } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import { emptyRope, flattenRope, ropeOf, sliceRope } from '../../base/rope.ts'
-import { type MemoryPartition, MemoryStorage } from '../../broker/testing/memory-storage.ts'
+import { emptyRope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { settle } from '../../broker/testing/test-broker.ts'
+import { type TestPartition, TestStorage } from '../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
@@ -78,15 +79,15 @@ function committed(groupId: string, partition: number, at: number | null, metada
   return { of: 'offset', groupId, topic: 'tides', partition, value: at === null ? null : value }
 }
 
-function scene(options: Sizes = {}) {
+async function scene(options: Sizes = {}) {
   const clock = new ManualClock()
-  const storage = new MemoryStorage(clock, brokerConfigs())
-  const [store] = storage.add('__consumer_offsets').partitions as [MemoryPartition]
+  const storage = await TestStorage.open(clock, brokerConfigs())
+  const [store] = (await storage.add('__consumer_offsets')).partitions as [TestPartition]
   const open = () => openLog(store, clock, options)
   return { clock, store, open, ...open() }
 }
 
-function openLog(store: MemoryPartition, clock: ManualClock, options: Sizes) {
+function openLog(store: TestPartition, clock: ManualClock, options: Sizes) {
   const model = new Model()
   const reports: string[] = []
   const failures: unknown[] = []
@@ -140,16 +141,16 @@ function openLog(store: MemoryPartition, clock: ManualClock, options: Sizes) {
   return { log, model, reports, failures, outcomes, write, stage, mark, replay }
 }
 
-const recordsIn = (store: MemoryPartition) => store.batches.map(({ header }) => header.recordCount)
+const recordsIn = (store: TestPartition) => store.batches.map(({ header }) => header.recordCount)
 
-async function append(store: MemoryPartition, records: readonly RecordDraft[], options = {}): Promise<void> {
+async function append(store: TestPartition, records: readonly RecordDraft[], options = {}): Promise<void> {
   const bytes = buildBatch(records, options)
-  await store.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+  assert.equal((await store.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error, 'NONE')
 }
 
 describe('writing', () => {
   test('is answered when it is durable, and what comes meanwhile rides in the next batch', async () => {
-    const { store, write, outcomes } = scene()
+    const { store, write, outcomes } = await scene()
     store.hold()
     write(committed('g', 0, 1))
     write(committed('g', 1, 1), committed('g', 2, 1))
@@ -167,7 +168,7 @@ describe('writing', () => {
   })
 
   test('gives records that Kafka reads', async () => {
-    const { store, write } = scene()
+    const { store, write } = await scene()
     write(committed('g', 3, 7, 'm'), { of: 'group', groupId: 'g', value: null })
     await settle()
     const [batch] = store.batches
@@ -179,7 +180,7 @@ describe('writing', () => {
 
   for (const refusal of ['KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS', 'UNKNOWN_TOPIC_OR_PARTITION'] as const) {
     test(`that is refused with ${refusal} is told so, and the next is tried`, async () => {
-      const { store, write, outcomes, model } = scene()
+      const { store, write, outcomes, model } = await scene()
       store.appendRefusal = { error: refusal, message: '' }
       write(committed('g', 0, 1))
       await settle()
@@ -192,7 +193,7 @@ describe('writing', () => {
   }
 
   test('of more than a batch holds takes several; of one record that fits into none, is refused', async () => {
-    const { store, write, outcomes } = scene({ batchBytesMax: 1000 })
+    const { store, write, outcomes } = await scene({ batchBytesMax: 1000 })
     write(...Array.from({ length: 20 }, (_, i) => committed('g', i, 1)))
     write(committed('g', 0, 2, 'x'.repeat(1000)))
     write(committed('g', 1, 2))
@@ -203,7 +204,7 @@ describe('writing', () => {
   })
 
   test('of several batches leaves a prefix when one is refused, and lies before the marker behind it', async () => {
-    const { store, write, stage, mark, outcomes } = scene({ batchBytesMax: 1000 })
+    const { store, write, stage, mark, outcomes } = await scene({ batchBytesMax: 1000 })
     const records = Array.from({ length: 40 }, (_, i) => committed('g', i, 1))
     const appendAll = store.append.bind(store)
     let appends = 0
@@ -224,7 +225,7 @@ describe('writing', () => {
   })
 
   test('of what is too long for its field is refused', async () => {
-    const { write, outcomes, failures } = scene()
+    const { write, outcomes, failures } = await scene()
     write(committed('g', 0, 1, 'x'.repeat(40_000)))
     write({ of: 'group', groupId: 'g'.repeat(40_000), value: null })
     await settle()
@@ -233,7 +234,7 @@ describe('writing', () => {
   })
 
   test('is refused at once when too much waits', async () => {
-    const { store, write, outcomes } = scene()
+    const { store, write, outcomes } = await scene()
     store.hold()
     const large = committed('g', 0, 1, 'x'.repeat(30_000))
     for (let i = 0; i < 200; i++) write(large)
@@ -247,7 +248,7 @@ describe('writing', () => {
   })
 
   test('ends when the storage breaks: nothing is acknowledged, and the owner is told', async () => {
-    const { store, write, outcomes, failures } = scene()
+    const { store, write, outcomes, failures } = await scene()
     const fault = new Error('the sync failed')
     store.fault = fault
     write(committed('g', 0, 1))
@@ -261,7 +262,7 @@ describe('writing', () => {
   })
 
   test('after a close is refused; what was under way is waited for', async () => {
-    const { store, write, outcomes, log } = scene()
+    const { store, write, outcomes, log } = await scene()
     store.hold()
     write(committed('g', 0, 1))
     await settle()
@@ -280,7 +281,7 @@ describe('writing', () => {
   })
 
   test('that never comes back does not keep a close', async () => {
-    const { store, write, log, clock } = scene()
+    const { store, write, log, clock } = await scene()
     store.hold()
     write(committed('g', 0, 1))
     await settle()
@@ -297,7 +298,7 @@ describe('transactions', () => {
   }
 
   test('are staged until their marker comes, by each producer for itself', async () => {
-    const { store, stage, mark, write, outcomes, model, open } = scene()
+    const { store, stage, mark, write, outcomes, model, open } = await scene()
     await now(() => stage(7, committed('g', 0, 1), committed('h', 0, 1)))
     await now(() => stage(8, committed('g', 1, 2)))
     await now(() => write(committed('g', 0, 3)))
@@ -316,7 +317,7 @@ describe('transactions', () => {
   })
 
   test('end as they did where their marker is lost', async () => {
-    const { store, stage, mark, model, open } = scene()
+    const { store, stage, mark, model, open } = await scene()
     for (const [producerId, isCommit] of [
       [7, true],
       [8, false],
@@ -335,7 +336,7 @@ describe('transactions', () => {
   })
 
   test('whose marker is lost wait for whoever says how they ended', async () => {
-    const { store, stage, mark, model, open } = scene()
+    const { store, stage, mark, model, open } = await scene()
     await now(() => stage(7, committed('g', 0, 1)))
     const marker = store.highWatermark
     await now(() => mark(7, true))
@@ -351,7 +352,7 @@ describe('transactions', () => {
   })
 
   test('share a round of appends, their markers behind all that was written', async () => {
-    const { store, stage, mark, write, outcomes } = scene()
+    const { store, stage, mark, write, outcomes } = await scene()
     store.hold()
     stage(7, committed('g', 0, 1))
     write(committed('h', 0, 1))
@@ -377,7 +378,7 @@ describe('transactions', () => {
   })
 
   test('that cannot be ended now stay as they are', async () => {
-    const { store, stage, mark, outcomes, model } = scene()
+    const { store, stage, mark, outcomes, model } = await scene()
     await now(() => stage(7, committed('g', 0, 1)))
     store.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: '' }
     await now(() => mark(7, true))
@@ -389,7 +390,7 @@ describe('transactions', () => {
   })
 
   test('are not ended when the log is over', async () => {
-    const { log, mark, outcomes } = scene()
+    const { log, mark, outcomes } = await scene()
     await log.close()
     await now(() => mark(7, true))
     assert.deepEqual(outcomes, ['COORDINATOR_NOT_AVAILABLE'])
@@ -398,7 +399,7 @@ describe('transactions', () => {
 
 describe('replay', () => {
   test('gives what was written, in order, and gives the memory back', async () => {
-    const { store, write, model, open } = scene()
+    const { store, write, model, open } = await scene()
     write(committed('g', 0, 1), committed('h', 0, 1))
     await settle()
     write(committed('g', 0, 2), { of: 'group', groupId: 'h', value: null })
@@ -412,7 +413,7 @@ describe('replay', () => {
   })
 
   test('passes over what it does not know, and says so', async () => {
-    const { store, write, open } = scene()
+    const { store, write, open } = await scene()
     await append(store, [{ key: Buffer.from([0, 3, 0, 1, 97]), value: Buffer.from([0, 0]) }])
     await append(store, [{ key: Buffer.from([0, 3, 0, 1, 98]), value: null }])
     await append(store, [{ key: null, value: 'x' }], { control: true })
@@ -425,7 +426,7 @@ describe('replay', () => {
   })
 
   test('keeps the newest record of each key of an unknown kind through a rewrite', async () => {
-    const { store, open } = scene({ rewriteBytesMin: 4096 })
+    const { store, open } = await scene({ rewriteBytesMin: 4096 })
     const key = (name: number) => Buffer.from([0, 99, 0, 1, name])
     for (const [name, value] of [
       [97, 'old'],
@@ -450,7 +451,7 @@ describe('replay', () => {
   })
 
   test('goes on behind what is lost, and says which offsets', async () => {
-    const { store, write, open } = scene()
+    const { store, write, open } = await scene()
     for (let i = 0; i < 6; i++) {
       write(committed('g', i, 1), committed('h', i, 1))
       await settle()
@@ -469,7 +470,7 @@ describe('replay', () => {
   })
 
   test('tries again while the disk does not answer', async () => {
-    const { store, clock, write, open } = scene()
+    const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
     store.readError = 'KAFKA_STORAGE_ERROR'
@@ -485,7 +486,7 @@ describe('replay', () => {
   })
 
   test('reports no read that failed once and then succeeded', async () => {
-    const { store, clock, write, open } = scene()
+    const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
     store.readError = 'KAFKA_STORAGE_ERROR'
@@ -499,7 +500,7 @@ describe('replay', () => {
   })
 
   test('waits for records that a slow object store has not given yet, as long as the log is open', async () => {
-    const { store, clock, write, open } = scene()
+    const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
     store.lateReads = 3
@@ -521,7 +522,7 @@ describe('replay', () => {
 })
 
 /** What lies there is lost. */
-function damage(store: MemoryPartition, holes: readonly (readonly [Offset, Offset])[]): void {
+function damage(store: TestPartition, holes: readonly (readonly [Offset, Offset])[]): void {
   const read = store.read.bind(store)
   store.read = request => {
     if (holes.some(([from, to]) => request.from >= from && request.from < to)) {
@@ -535,7 +536,7 @@ function damage(store: MemoryPartition, holes: readonly (readonly [Offset, Offse
 
 describe('a log that has grown', () => {
   const written = async (rewriteBytesMin: number) => {
-    const all = scene({ rewriteBytesMin })
+    const all = await scene({ rewriteBytesMin })
     await all.replay()
     return all
   }
@@ -573,8 +574,8 @@ describe('a log that has grown', () => {
     for (let round = 1; store.logStartOffset === 0; round++) {
       assert.ok(round < 100, 'it is rewritten')
       for (const group of groups) write(committed(group, round % 2, round, 'y'.repeat(4000)))
-      await null
-      await null
+      // Fewer steps than a write takes, so that the log is never at rest.
+      for (let step = 0; step < 10; step++) await null
     }
     await settle()
     assert.notDeepEqual(model.sorted, before)
@@ -609,7 +610,7 @@ describe('a log that has grown', () => {
       asked++
       return stored.promise
     }
-    const { store, write, replay } = scene({ rewriteBytesMin: 3000, whenStored })
+    const { store, write, replay } = await scene({ rewriteBytesMin: 3000, whenStored })
     await replay()
     for (let i = 0; i < 300; i++) {
       write(committed('g', i % 2, i))
@@ -688,7 +689,7 @@ describe('a log that has grown', () => {
   test('says the same from wherever it is replayed, whatever was refused and however it ended', async () => {
     for (let seed = 1; seed <= 15; seed++) {
       const prng = new Prng(seed)
-      const { store, clock, open } = scene({
+      const { store, clock, open } = await scene({
         rewriteBytesMin: prng.pick([500, 3000, 20_000]),
         rewriteBatchBytes: prng.pick([200, 2000, 1 << 20]),
       })
@@ -722,8 +723,8 @@ describe('a log that has grown', () => {
 })
 
 test('a batch of another program with a codec is passed over', async () => {
-  const { store, open } = scene()
-  const compression = { codec: 'gzip', compress: (records: Buffer) => flattenRope(ropeOf(records)) } as const
+  const { store, open } = await scene()
+  const compression = { codec: 'gzip', compress: gzipSync } as const
   await append(store, [{ key: 'k', value: 'v' }], { compression })
   const { replay, reports } = open()
   await replay()

@@ -58,7 +58,7 @@ export class StateHome<P extends LoadedPart> {
   /** Starts loading the partitions that this node leads, if the topic exists. */
   constructor(parts: StateHomeParts<P>) {
     this.#parts = parts
-    parts.storage.health?.expectReplicas(parts.topicName, parts.replicationFactor)
+    parts.storage.health.expectReplicas(parts.topicName, parts.replicationFactor)
     this.#unsubscribe = parts.storage.onChange(() => this.follow())
     this.follow()
   }
@@ -222,7 +222,7 @@ export class StateHome<P extends LoadedPart> {
     if (minInsyncReplicas !== null && settings.isMinInsyncSet && settings.minInsyncReplicas > left) {
       await storage.configureTopic(id, version, new Map(configs).set(minInsyncConfig, String(left)))
     } else if (replicationFactor > left) await storage.replicate(id, left)
-    else if (partitions.some(({ assignment = [] }) => assignment.length > left)) await storage.unassign?.(id)
+    else if (partitions.some(({ assignment }) => assignment.length > left)) await storage.unassign(id)
     else return false
     return true
   }

@@ -306,7 +306,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     const store = topic.partitions[index] as Topic['partitions'][number]
     const fail = (error: unknown) => this.#requests.fail(error)
     const own = { topicId: topic.id, index }
-    const restored = new RestoredOutcomes(() => storage.history?.restoredEnd(own) ?? null)
+    const restored = new RestoredOutcomes(() => storage.history.restoredEnd(own))
     return new TransactionPart({
       clock,
       settings: this.#settings,
@@ -327,7 +327,7 @@ export class TransactionCoordinator implements AsyncDisposable {
             return record
           },
           lossMeans: 'from here on, transactions may be unknown, or may have had a different outcome than recorded',
-          whenStored: () => storage.history?.whenStored(own) ?? Promise.resolve(true),
+          whenStored: () => storage.history.whenStored(own),
           report: onReport,
           fail,
         }),

@@ -9,10 +9,16 @@ import type { ProducerIdentity } from './requests.ts'
 
 /** A topic `t` whose partitions have records of a producer's transaction, and another life of the broker, on what a restore brought. */
 class Scene {
-  #broker: TestBroker = testBroker({ 'transaction.state.log.num.partitions': '1' })
+  #broker: TestBroker
 
-  constructor() {
-    this.#broker.storage.add('t', 2)
+  private constructor(broker: TestBroker) {
+    this.#broker = broker
+  }
+
+  static async open(): Promise<Scene> {
+    const broker = await testBroker({ 'transaction.state.log.num.partitions': '1' })
+    await broker.storage.add('t', 2)
+    return new Scene(broker)
   }
 
   get client(): TransactionClient {
@@ -62,7 +68,7 @@ class Scene {
 
 for (const version of [3, 5]) {
   test(`what was committed with EndTxn ${version} is committed where the restore lacks the end`, async () => {
-    const scene = new Scene()
+    const scene = await Scene.open()
     const identity = await scene.client.init()
     await scene.client.add(identity, { t: [0] }, { version })
     await scene.write(identity, 0)
@@ -73,7 +79,7 @@ for (const version of [3, 5]) {
   })
 
   test(`with EndTxn ${version}, too, what no coordinator knows to be committed is aborted`, async () => {
-    const scene = new Scene()
+    const scene = await Scene.open()
     const identity = await scene.client.init()
     await scene.client.add(identity, { t: [0] }, { version })
     await scene.write(identity, 0)
@@ -92,7 +98,7 @@ for (const version of [3, 5]) {
 }
 
 test('a transaction that ran is aborted, though its producer is there', async () => {
-  const scene = new Scene()
+  const scene = await Scene.open()
   const identity = await scene.client.init()
   await scene.client.add(identity, { t: [0, 1] })
   await scene.write(identity, 0)
@@ -103,7 +109,7 @@ test('a transaction that ran is aborted, though its producer is there', async ()
 })
 
 test('what was written since the restore is left alone', async () => {
-  const scene = new Scene()
+  const scene = await Scene.open()
   await scene.restore()
   const identity = await scene.client.init()
   await scene.client.add(identity, { t: [0] })
@@ -113,7 +119,7 @@ test('what was written since the restore is left alone', async () => {
 })
 
 test('a leader that does not know its producers yet is asked again', async () => {
-  const scene = new Scene()
+  const scene = await Scene.open()
   const identity = await scene.client.init()
   await scene.client.add(identity, { t: [0] })
   await scene.write(identity, 0)

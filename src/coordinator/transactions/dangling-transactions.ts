@@ -81,7 +81,7 @@ export class LeftOpen {
   /** Schedules a scan if the cluster was restored. Other clusters need none. */
   #follow(): void {
     const { history, topics } = this.#parts.storage
-    if (history === undefined || this.#isClosed || this.#timer !== null || this.#isLooking) return
+    if (this.#isClosed || this.#timer !== null || this.#isLooking) return
     const [first] = topics.call(this.#parts.storage)
     if (first !== undefined && history.restoredEnd({ topicId: first.id, index: 0 }) !== null) this.#lookIn(lookMs)
   }
@@ -119,7 +119,7 @@ export class LeftOpen {
 
   async #endIn(topic: Topic, partition: PartitionStore): Promise<boolean> {
     const { history } = this.#parts.storage
-    const end = history?.restoredEnd({ topicId: topic.id, index: partition.index }) ?? (0 as Offset)
+    const end = history.restoredEnd({ topicId: topic.id, index: partition.index }) ?? (0 as Offset)
     const left = partition.producers().filter(each => each.transactionStart >= 0 && each.transactionStart < end)
     if (left.length === 0) return true
     const areCommitted = await this.#areCommitted(left)

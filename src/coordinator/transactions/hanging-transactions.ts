@@ -69,7 +69,7 @@ export class HangingTransactions {
 
   constructor(parts: HangingParts) {
     this.#parts = parts
-    parts.storage.health?.addProblems(() => this.problems())
+    parts.storage.health.addProblems(() => this.problems())
     this.#unsubscribe = parts.storage.onChange(() => this.wake())
     this.wake()
   }

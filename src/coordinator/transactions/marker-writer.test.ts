@@ -6,8 +6,8 @@ import { readBatchHeaderOfRope } from '../../wire/record-batch.ts'
 import { MarkerWriter } from './marker-writer.ts'
 
 test('a later transaction’s marker does not end the one that a restore brought back without its end', async () => {
-  const { storage } = testBroker()
-  storage.add('t', 1)
+  const { storage } = await testBroker()
+  await storage.add('t', 1)
   Object.assign(storage, { history: { restoredEnd: () => 1 as Offset, whenStored: () => Promise.resolve(true) } })
   const partition = storage.topicByName('t')!.partitions[0]!
   const append = async (producerEpoch: number) => {

@@ -56,9 +56,9 @@ export class MarkerWriter {
   #isLeftOpen({ topic, partition }: TopicPartition, { producerId }: TransactionMarker): boolean {
     const { storage } = this.#parts
     const { history } = storage
-    const found = history === undefined ? undefined : storage.topicByName(topic)
+    const found = storage.topicByName(topic)
     const store = found?.partitions[partition]
-    const end = found && store && history?.restoredEnd({ topicId: found.id, index: partition })
+    const end = found && store && history.restoredEnd({ topicId: found.id, index: partition })
     if (end == null || store === undefined) return false
     // A leader that has no producer state yet reports no last stable offset.
     return store.lastStableOffset === null || (store.openTransaction(producerId)?.firstOffset ?? end) < end

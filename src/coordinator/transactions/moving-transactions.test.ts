@@ -14,7 +14,11 @@ const partition = partitionFor('tx', 2)
 const refusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'no' } as const
 
 async function scene() {
-  const all = new TestCluster(3, { 'transaction.state.log.num.partitions': '2' })
+  // Without forwarding, each node responds with what its own coordinator says.
+  const all = await TestCluster.open(3, {
+    'transaction.state.log.num.partitions': '2',
+    'tidelog.produce.forward': 'false',
+  })
   await all.node(1).storage.createTopic({ name: 't', partitions: 3, replicationFactor: 3, configs: new Map() })
   const firstId = await coordinatorOf(all.node(1))
   const secondId = (firstId % 3) + 1
@@ -41,11 +45,14 @@ const everywhere = (isCommit: boolean) => [[isCommit], [isCommit], [isCommit]]
 describe('the coordinator of transactions', () => {
   test('that has moved is not taken to deny a commit whose marker a restore has lost', async () => {
     const { all, first, firstId, secondId, data, identity } = await scene()
+    const open = data.find(({ leader }) => leader !== firstId && leader !== secondId)!
+    const { appendMarker } = open
+    const start = 0 as Offset
+    open.appendMarker = async () => ({ error: 'NONE', baseOffset: start, logAppendTimeMs: -1, logStartOffset: start })
     await first.end(identity, true, 5)
     await all.clock.run(10)
-    const open = data.find(({ leader }) => leader !== firstId && leader !== secondId)!
-    open.markers.splice(0)
-    const known = { lastSequence: 0, lastTimestampMs: 0, coordinatorEpoch: -1, transactionStart: 0 as Offset }
+    open.appendMarker = appendMarker
+    const known = { lastSequence: 0, lastTimestampMs: 0, coordinatorEpoch: -1, transactionStart: start }
     open.active.push({ ...identity, end: null, ...known })
     for (const id of [1, 2, 3])
       Object.assign(all.node(id).storage, { history: { restoredEnd: () => 1000, whenStored: async () => true } })
@@ -186,7 +193,7 @@ describe('the coordinator of transactions', () => {
 
 describe('the topic of transactions', () => {
   test('gets its replicas, and then the condition on them, when there are nodes for them', async () => {
-    const all = new TestCluster(1)
+    const all = await TestCluster.open(1)
     await coordinatorOf(all.node(1))
     const topic = () => all.node(1).storage.topicByName(transactionTopicName)!
     assert.deepEqual([topic().replicationFactor, topic().configs.get('min.insync.replicas')], [1, undefined])

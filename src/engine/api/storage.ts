@@ -47,13 +47,10 @@ export interface Storage {
    * on a standalone broker.
    */
   readonly isLeased: boolean
-  /**
-   * Whether this node has had no lease for longer than an election or a short overload explains. Omitted if there are
-   * no leases.
-   */
-  readonly isCutOff?: boolean
+  /** Whether this node has had no lease for longer than an election or a short overload explains. */
+  readonly isCutOff: boolean
   /** The cluster's agreed time, and which nodes' clocks are wrong. A standalone broker has none. */
-  readonly clusterClock?: ClusterClock | null
+  readonly clusterClock: ClusterClock | null
   /** All nodes of the cluster, up or down, ordered by id and including this one. A returned list is never modified. */
   nodes(): readonly ClusterNode[]
   /**
@@ -89,7 +86,7 @@ export interface Storage {
    */
   reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]>
   /** Removes all assignments of a topic. `UNSUPPORTED_VERSION` while a node runs an earlier release. */
-  unassign?(id: TopicId): Promise<ChangeOutcome>
+  unassign(id: TopicId): Promise<ChangeOutcome>
   /**
    * Sets a topic's replication factor. The cluster chooses where and when replicas are added or removed. Changing the
    * factor removes the topic's assignments.
@@ -109,9 +106,9 @@ export interface Storage {
    * Call before disabling tiered storage for a topic. Raises the feature level for that, and returns null on success or
    * else the reason.
    */
-  whyNoTopicLeavesStore?(): Promise<string | null>
+  whyNoTopicLeavesStore(): Promise<string | null>
   /** Why no topic can have `tidelog.flush=store`; null if topics can. */
-  whyNotStored?(): Promise<string | null>
+  whyNotStored(): Promise<string | null>
   /** Allocates a block of producer ids that is never given out again. */
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>
   /** The data directory, with the capacity and free space of its file system. */
@@ -121,34 +118,28 @@ export interface Storage {
   readonly brokerConfigs: BrokerConfigStore
   /** The members of the metadata's Raft group, as this node knows them. */
   quorum(): Quorum
-  /** Omitted by implementations without a cluster. */
-  readonly health?: Health
-  /**
-   * The broker calls this to supply the way to read segments of which this node has no replica. Omitted if there are no
-   * other nodes.
-   */
-  readElsewhere?(others: OtherCopies): void
+  readonly health: Health
+  /** The broker calls this to supply the way to read segments of which this node has no replica. */
+  readElsewhere(others: OtherCopies): void
   /** Receives the segments that other nodes have compacted. */
-  readonly compactor?: { readonly received: ReplicaReceiver }
+  readonly compactor: { readonly received: ReplicaReceiver }
   /** What other nodes need from this one to repair a corrupt replica. */
-  readonly integrity?: RepairService
+  readonly integrity: RepairService
   /** Tiered storage, including the uploader that takes the controller's upload orders. Null without an object store. */
-  readonly archive?: {
+  readonly archive: {
     readonly uploader: UploadService
-    readonly relayObjects?: RelayStore
+    readonly relayObjects: RelayStore
     readonly problem: string | null
     readonly warning: string | null
-    missingObjects?(): readonly NodeProblem[]
+    missingObjects(): readonly NodeProblem[]
   } | null
-  readonly diskless?: { reachesStore(volume: string): Promise<boolean> } | null
-  /** Omitted by implementations that support neither an object store nor a restore. */
-  readonly history?: History
-  /** Omitted by implementations without a disk. */
-  readonly backups?: Backups
   /** Null without an object store. */
-  sweeping?(): Sweeping | null
-  /** Omitted if there are no other nodes that could be lost. */
-  readonly recovery?: RecoveryService
+  readonly diskless: { reachesStore(volume: string): Promise<boolean> } | null
+  readonly history: History
+  readonly backups: Backups
+  /** Null without an object store. */
+  sweeping(): Sweeping | null
+  readonly recovery: RecoveryService
 }
 
 /** The inputs of the health report other than nodes and partitions. */
@@ -266,13 +257,12 @@ export interface Election {
 export interface ClusterNode {
   readonly nodeId: NodeId
   readonly isUp: boolean
-  /** Omitted by implementations without a disk. */
-  readonly diskId?: DiskId
+  readonly diskId: DiskId
   /** The node's latest known incarnation. The number rises with each start of its process. */
   readonly incarnation: number
   readonly rack: string | null
   /** The highest feature level that the node's release supports. */
-  readonly featureLevel?: number
+  readonly featureLevel: number
   /** Omitted for a node that is both a broker and a storage node. */
   readonly role?: NodeRole
   /** Omitted unless the node is draining or lost. */
@@ -352,7 +342,7 @@ export interface PartitionStore {
   /** The replicas that actually exist, over all retained segments. */
   readonly redundancy: Redundancy
   /** The nodes that the partition was explicitly assigned to, preferred leader first. Empty if the cluster chooses. */
-  readonly assignment?: readonly NodeId[]
+  readonly assignment: readonly NodeId[]
   /** During a reassignment, the entries of `replicas` that are being added and removed; null otherwise. */
   readonly move: { readonly adding: readonly NodeId[]; readonly removing: readonly NodeId[] } | null
   /**
@@ -365,21 +355,18 @@ export interface PartitionStore {
    * and has the only replica.
    */
   readonly isIrreplaceable: boolean
-  /**
-   * Whether a former leader that lost its connection may still hold its lease and act as the leader. Omitted if there
-   * are no leases.
-   */
-  readonly mayHaveRival?: boolean
+  /** Whether a former leader that lost its connection may still hold its lease and act as the leader. */
+  readonly mayHaveRival: boolean
   /** Whether the newest segment is diskless. */
-  readonly isStored?: boolean
+  readonly isStored: boolean
   /** Counts the bytes produced by a client in `zone`, for the balancer. */
-  noteZone?(zone: string, bytes: number): void
-  /** Whether this node is a follower that may serve consumers. Omitted if there are no followers. */
-  readonly isReadReplica?: boolean
+  noteZone(zone: string, bytes: number): void
+  /** Whether this node is a follower that may serve consumers. */
+  readonly isReadReplica: boolean
   /** Tries to determine the last stable offset on a follower that does not know it. */
-  learnStableOffset?(): Promise<void>
+  learnStableOffset(): Promise<void>
   /** On the leader: the followers that may serve a consumer at this offset. */
-  readReplicas?(from: Offset): readonly NodeId[]
+  readReplicas(from: Offset): readonly NodeId[]
   readonly logStartOffset: Offset
   /** All records below this offset are committed and may be read. */
   readonly highWatermark: Offset
@@ -452,9 +439,9 @@ export interface PartitionStore {
   findByTime(timestampMs: number, within?: Offset): Promise<FoundRecord | null>
   /**
    * An offset at or before the first record with this or a later timestamp, found from the index alone. Null if no
-   * record is that late. Unlike `findByTime`, it trusts the timestamps in batch headers. Omitted if there is no index.
+   * record is that late. Unlike `findByTime`, it trusts the timestamps in batch headers.
    */
-  offsetNearTime?(timestampMs: number): Promise<Offset | null>
+  offsetNearTime(timestampMs: number): Promise<Offset | null>
   /** The record with the highest timestamp below the high watermark; the first one if several tie. */
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null>
   /** Advances the log start offset, and resolves when that is durable. */

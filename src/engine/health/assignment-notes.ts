@@ -21,7 +21,7 @@ export function assignmentNotes(
   const names = new Set<string>()
   for (const { name, partitions, settings } of topics) {
     for (const { assignment } of partitions) {
-      if (assignment === undefined || assignment.length === 0) continue
+      if (assignment.length === 0) continue
       names.add(name)
       count(leaders, assignment[0] as NodeId)
       if (settings.flush !== 'store') for (const nodeId of assignment) count(replicas, nodeId)

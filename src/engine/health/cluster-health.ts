@@ -39,7 +39,10 @@ import { storeUnavailable, storeUnreachable, takeoverFindings } from './stored-t
 export interface ClusterHealthParts {
   readonly clock: Clock
   readonly node: () => Node
-  readonly storage: Pick<Storage, 'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive'>
+  readonly storage: Pick<
+    Storage,
+    'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive' | 'recovery'
+  >
   readonly others: () => OtherCopies | null
   readonly isDiskFull: () => boolean
   readonly waitsForStore: () => boolean
@@ -130,7 +133,7 @@ export class ClusterHealth implements Health {
   }
 
   ownProblems(): readonly NodeProblem[] {
-    const missing = this.#parts.storage.archive?.missingObjects?.() ?? []
+    const missing = this.#parts.storage.archive?.missingObjects() ?? []
     return [...missing, ...this.#diskProblems(), ...this.#sources.flatMap(source => source())]
   }
 
@@ -199,7 +202,7 @@ export class ClusterHealth implements Health {
 
   #corruptionWith(ofOthers: ReplicasByNode): CorruptionReport {
     const node = this.#parts.node()
-    const own = this.#parts.storage.integrity?.corruptReplicas() ?? []
+    const own = this.#parts.storage.integrity.corruptReplicas()
     return reportOf(node, new Map(ofOthers).set(node.peer.nodeId, own))
   }
 

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
-import { MemoryCluster } from '../../broker/testing/memory-cluster.ts'
+import { ScriptedCluster } from '../../broker/testing/scripted-cluster.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/fakes/clock.ts'
 import { viewCluster } from './cluster-view.ts'
 
-let cluster: MemoryCluster
+let cluster: ScriptedCluster
 
 beforeEach(async () => {
-  cluster = new MemoryCluster(new ManualClock(), brokerConfigs({ 'min.insync.replicas': '2' }), 3)
+  cluster = await ScriptedCluster.open(new ManualClock(), brokerConfigs({ 'min.insync.replicas': '2' }), 3)
   const spec = { partitions: 3, replicationFactor: 3, configs: new Map() }
   await cluster.node(1).createTopic({ name: 'tides', ...spec })
 })

@@ -17,7 +17,6 @@ import {
   type ClusterNote,
   type ClusterProblem,
   type ClusterStatus,
-  type Findings,
   gravestFirst,
   metadataBehind,
   namesText,
@@ -102,7 +101,7 @@ export async function viewCurrentCluster(
   topics: () => readonly Topic[],
   affectedMax: number,
 ): Promise<ClusterView> {
-  const { corruption, nodeProblems = [], nodeNotes = [] } = (await storage.health?.askNodes()) ?? {}
+  const { corruption, nodeProblems, nodeNotes } = await storage.health.askNodes()
   const isCurrent = storage.quorum().leaderId >= 0 && (await storage.catchUp())
   const view = viewCluster(storage, topics(), affectedMax, corruption)
   const behind = isCurrent || view.problems.some(mayBeOld) ? [] : [metadataBehind(storage.nodeId)]
@@ -147,18 +146,18 @@ export function viewCluster(
   storage: Viewed,
   topics: readonly Topic[],
   affectedMax: number,
-  corruption: CorruptionReport = storage.health?.ownCorruption() ?? { segments: [], silent: [] },
+  corruption: CorruptionReport = storage.health.ownCorruption(),
 ): ClusterView {
   const nodes = storage.nodes()
   const { leaderId, voters, observers } = storage.quorum()
   const learners = new Set(observers.filter(({ staysLearner }) => staysLearner === true).map(({ nodeId }) => nodeId))
-  const ofMembers: Findings = storage.health?.findings() ?? { problems: [], notes: [] }
+  const ofMembers = storage.health.findings()
   const survey = new Survey(nodes, affectedMax, corruption.segments, ofMembers.waitingForVolume)
-  for (const topic of topics) survey.add(topic, storage.health?.replicasDue(topic) ?? 0)
-  const drains = naming(storage.health?.departures.drains() ?? [], affectedMax > 0 ? topics : [])
+  for (const topic of topics) survey.add(topic, storage.health.replicasDue(topic))
+  const drains = naming(storage.health.departures.drains(), affectedMax > 0 ? topics : [])
   const ofDrains = drains.map(drain => ({ code: 'DRAINING', message: drainText(drain) }) as const)
   const staying = nodes.filter(node => !drains.some(({ nodeId }) => nodeId === node.nodeId))
-  const advice = storage.recovery?.watch.advice ?? null
+  const { advice } = storage.recovery.watch
   const noQuorum: ClusterProblem = {
     code: 'NO_QUORUM',
     message: `no majority of ${voters.length === 0 ? 'the nodes' : nodesText(voters.map(({ nodeId }) => nodeId))} has elected a controller: this report may be out of date${advice === null ? '' : `; ${advice}`}`,
@@ -175,9 +174,7 @@ export function viewCluster(
     nodes: nodes.map(node => ({
       ...node,
       isController: node.nodeId === leaderId,
-      isVoter: voters.some(
-        seat => seat.nodeId === node.nodeId && seat.directoryId === (node.diskId ?? seat.directoryId),
-      ),
+      isVoter: voters.some(seat => seat.nodeId === node.nodeId && seat.directoryId === node.diskId),
       ...(learners.has(node.nodeId) ? { staysLearner: true } : {}),
       ...(survey.counts.get(node.nodeId) as Counts),
     })),

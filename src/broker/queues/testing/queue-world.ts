@@ -13,8 +13,8 @@ import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/b
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { Broker } from '../../broker.ts'
 import { inlineCompute } from '../../testing/inline-compute.ts'
-import { MemoryCluster } from '../../testing/memory-cluster.ts'
-import type { MemoryPartition } from '../../testing/memory-storage.ts'
+import { ScriptedCluster } from '../../testing/scripted-cluster.ts'
+import type { TestPartition } from '../../testing/test-storage.ts'
 import type { Acknowledgement, Outcome, QueueCounts, Queues, TakenRecord, TakeRequest } from '../api.ts'
 
 export const groupId = 'workers'
@@ -30,8 +30,8 @@ export interface WorldOptions extends Pick<BrokerOptions, 'access' | 'queueBytes
 }
 
 export class QueueWorld implements AsyncDisposable {
-  readonly clock = new ManualClock()
-  readonly cluster: MemoryCluster
+  readonly clock: ManualClock
+  readonly cluster: ScriptedCluster
   readonly reports: string[] = []
   /** Requests between nodes, by API key. */
   readonly calls = new Map<number, number>()
@@ -44,16 +44,18 @@ export class QueueWorld implements AsyncDisposable {
   readonly #configs: BrokerOptions['configs']
   #starts = 0
 
-  private constructor(options: WorldOptions) {
-    const { nodes = 1, set } = options
+  private constructor(options: WorldOptions, clock: ManualClock, cluster: ScriptedCluster) {
     this.#options = options
-    this.#configs = brokerConfigs({ 'offsets.topic.num.partitions': '1', ...set })
-    this.cluster = new MemoryCluster(this.clock, this.#configs, nodes)
-    for (let id = 1; id <= nodes; id++) this.#start(id)
+    this.#configs = cluster.configs
+    this.clock = clock
+    this.cluster = cluster
+    for (const id of cluster.nodes.keys()) this.#start(id)
   }
 
   static async start(options: WorldOptions = {}): Promise<QueueWorld> {
-    const world = new QueueWorld(options)
+    const clock = new ManualClock()
+    const configs = brokerConfigs({ 'offsets.topic.num.partitions': '1', ...options.set })
+    const world = new QueueWorld(options, clock, await ScriptedCluster.open(clock, configs, options.nodes ?? 1))
     await world.createTopic(topic, options.partitions, options.topicConfigs)
     await world.until(world.broker().groups.find(groupId))
     if (options.group !== undefined) await world.configure(options.group)
@@ -68,12 +70,12 @@ export class QueueWorld implements AsyncDisposable {
     return this.broker(node).door('User:ada').queues
   }
 
-  partition(index = 0, name = topic): MemoryPartition {
+  partition(index = 0, name = topic): TestPartition {
     return this.cluster.partition(name, index)
   }
 
   /** Where the coordinator stores the queues. */
-  get stateLog(): MemoryPartition {
+  get stateLog(): TestPartition {
     return this.cluster.partition(offsetsTopicName, 0)
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Prng } from '../../../base/prng.ts'
-import { MemoryStorage } from '../../../broker/testing/memory-storage.ts'
+import { TestStorage } from '../../../broker/testing/test-storage.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
 import { ManualClock } from '../../../sim/fakes/clock.ts'
 import { DrivenGroup } from '../heartbeat/testing/driven-group.ts'
@@ -24,8 +24,8 @@ const subscriptions = [['a'], ['b'], ['a', 'b']]
 
 async function walk(seed: number): Promise<void> {
   const prng = new Prng(seed)
-  const storage = new MemoryStorage(new ManualClock(), configs)
-  for (const name of ['a', 'b']) storage.add(name)
+  const storage = await TestStorage.open(new ManualClock(), configs)
+  for (const name of ['a', 'b']) await storage.add(name)
   const driven = new DrivenGroup<ShareGroup, Assigned>(() => new ShareGroup('g', { storage, configs }))
   const clients = Array.from(
     { length: 5 },

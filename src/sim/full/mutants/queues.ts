@@ -104,6 +104,6 @@ export const queueMutants = [
     "a new leader does not wait for its predecessor's lease",
     'queues-faults',
     ['former owner delivers an accepted job'],
-    ['src/broker/queues/loaded-queues.ts', 'if (partition.mayHaveRival === true) return notLeader', ''],
+    ['src/broker/queues/loaded-queues.ts', 'if (partition.mayHaveRival) return notLeader', ''],
   ),
 ]

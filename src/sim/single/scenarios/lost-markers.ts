@@ -61,7 +61,7 @@ export const lostMarkers: Scenario = {
 async function isStored(simulation: Simulation): Promise<boolean> {
   const storage = simulation.world.process?.node.storage
   const topic = storage?.topicByName(transactionTopicName)
-  if (topic === undefined || storage?.history === undefined) return false
+  if (topic === undefined || storage == null) return false
   const { history } = storage
   const stored = topic.partitions.map(({ index }) => history.whenStored({ topicId: topic.id, index }))
   return (await simulation.until(Promise.all(stored), 30_000))?.every(isIt => isIt) === true

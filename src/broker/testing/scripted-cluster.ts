@@ -1,11 +1,12 @@
 /**
- * One storage in memory, as several nodes see it. Tests move leaders, take nodes down and bring them back, and let a node's
- * metadata fall behind; records are there once, as if replication took no time.
+ * One real engine, as several nodes see it. The engine has the topics, records, producers and transactions; the test scripts what
+ * Raft and the controller would decide. It moves leaders, takes nodes down and lets a node's metadata fall behind, each at an exact
+ * moment and without an election. Tests of replication itself use `engine-cluster.ts`.
  */
 
 import { TidelogError } from '../../base/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, TopicId } from '../../base/ids.ts'
-import type { BrokerConfigs } from '../../config/configs.ts'
+import type { DiskId, LeaderEpoch, NodeId, Offset, TopicId } from '../../base/ids.ts'
+import { type BrokerConfigs, topicSettings } from '../../config/configs.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import type {
   Acks,
@@ -19,47 +20,54 @@ import type {
   Move,
   PartitionStore,
   Quorum,
-  ReadRequest,
   Storage,
   Topic,
   TopicSpec,
   TransactionMarker,
 } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import type { BatchHeader } from '../../wire/record-batch.ts'
-import { type MemoryPartition, MemoryStorage, type MemoryTopic, movedAway } from './memory-storage.ts'
+import { forwarding } from './forwarding.ts'
+import { movedAway, type TestPartition, TestStorage, type TestTopic } from './test-storage.ts'
 
 const nobody = -1 as NodeId
 const done: ChangeOutcome = { error: 'NONE', message: null }
 
-export class MemoryCluster {
-  readonly shared: MemoryStorage
-  readonly nodes = new Map<NodeId, MemoryNode>()
+export class ScriptedCluster {
+  readonly shared: TestStorage
+  readonly nodes = new Map<NodeId, ScriptedNode>()
   /** Raft's leader. */
   controller = 1 as NodeId
 
   readonly clock: Clock
 
-  constructor(clock: Clock, configs: BrokerConfigs, count: number) {
+  readonly configs: BrokerConfigs
+
+  private constructor(clock: Clock, configs: BrokerConfigs, shared: TestStorage) {
     this.clock = clock
-    this.shared = new MemoryStorage(clock, configs)
-    for (let id = 1; id <= count; id++) this.join(id)
+    this.configs = configs
+    this.shared = shared
   }
 
-  join(id: number): MemoryNode {
-    const node = new MemoryNode(this, id as NodeId)
+  static async open(clock: Clock, configs: BrokerConfigs, count: number): Promise<ScriptedCluster> {
+    const cluster = new ScriptedCluster(clock, configs, await TestStorage.open(clock, configs, { isShared: true }))
+    for (let id = 1; id <= count; id++) cluster.join(id)
+    return cluster
+  }
+
+  join(id: number): ScriptedNode {
+    const node = new ScriptedNode(this, id as NodeId)
     this.nodes.set(node.nodeId, node)
     this.changed()
     return node
   }
 
-  node(id: number): MemoryNode {
+  node(id: number): ScriptedNode {
     const node = this.nodes.get(id as NodeId)
     if (node === undefined) throw new Error(`there is no node ${id}`)
     return node
   }
 
-  partition(topic: string, index: number): MemoryPartition {
+  partition(topic: string, index: number): TestPartition {
     const partition = this.shared.topicByName(topic)?.partitions[index]
     if (partition === undefined) throw new Error(`there is no ${topic}-${index}`)
     return partition
@@ -95,16 +103,17 @@ export class MemoryCluster {
   }
 
   /** Puts a topic's partitions on the nodes in turn, or where they were assigned. */
-  place(topic: MemoryTopic, from: number, factor: number, assignments?: Assignments): void {
+  place(topic: TestTopic, from: number, factor: number, assignments?: Assignments): void {
     const ids = [...this.nodes.keys()]
     for (const partition of topic.partitions.slice(from)) {
       const { index } = partition
+      partition.replicationFactor = factor
       const turn = ids.map((_, i) => ids[(index + i) % ids.length] as NodeId)
       this.#give(partition, assignments?.[index - from] ?? turn.slice(0, factor))
     }
   }
 
-  reassign(partition: MemoryPartition, replicas: readonly NodeId[]): void {
+  reassign(partition: TestPartition, replicas: readonly NodeId[]): void {
     this.#give(partition, replicas)
     if (!replicas.includes(partition.leader)) partition.moveTo(partition.inSyncReplicas[0] ?? nobody)
     this.changed()
@@ -114,55 +123,52 @@ export class MemoryCluster {
     for (const node of this.nodes.values()) node.tell()
   }
 
-  #give(partition: MemoryPartition, replicas: readonly NodeId[]): void {
+  #give(partition: TestPartition, replicas: readonly NodeId[]): void {
     const isNew = partition.highWatermark === 0 && partition.leaderEpoch === 0
     partition.replicas = [...replicas]
     partition.inSyncReplicas = replicas.filter(id => this.node(id).isUp)
     if (isNew) partition.leader = partition.inSyncReplicas[0] ?? nobody
   }
 
-  #partitions(): MemoryPartition[] {
+  #partitions(): TestPartition[] {
     return this.shared.topics().flatMap(({ partitions }) => partitions)
   }
 }
 
+const factorOf = ({ partitions }: TestTopic) => partitions[0]?.replicationFactor ?? 1
+
 interface Seen {
   readonly topics: readonly Topic[]
-  readonly leaders: ReadonlyMap<MemoryPartition, { readonly leader: NodeId; readonly leaderEpoch: LeaderEpoch }>
+  readonly leaders: ReadonlyMap<TestPartition, { readonly leader: NodeId; readonly leaderEpoch: LeaderEpoch }>
 }
 
-export class MemoryNode implements Storage {
-  readonly nodeId: NodeId
+export class ScriptedNode extends forwarding<Storage>() {
+  override readonly nodeId: NodeId
   isUp = true
-  incarnation = 0
-  isLeased = true
+  override incarnation = 0
+  override isLeased = true
   rack: string | null = null
   addresses: ClusterNode['addresses']
+  readonly diskId: DiskId
+  readonly featureLevel: number
   /** How often it asked for newer metadata. */
   catchUps = 0
   /** Its metadata cannot be brought up to date, nor changed. */
-  isCutOff = false
-  readonly #cluster: MemoryCluster
-  readonly #replicas = new WeakMap<MemoryPartition, MemoryReplica>()
+  override isCutOff = false
+  readonly #cluster: ScriptedCluster
+  readonly #replicas = new WeakMap<TestPartition, ScriptedReplica>()
+  readonly #views = new WeakMap<TestTopic, Topic>()
   readonly #listeners = new Set<() => void>()
   #past: Seen | null = null
 
-  constructor(cluster: MemoryCluster, nodeId: NodeId) {
+  constructor(cluster: ScriptedCluster, nodeId: NodeId) {
+    super(cluster.shared)
     this.#cluster = cluster
+    const [engine] = cluster.shared.nodes() as [ClusterNode]
     this.nodeId = nodeId
+    this.diskId = engine.diskId
+    this.featureLevel = engine.featureLevel
     this.addresses = [{ name: 'PLAINTEXT', host: `node-${nodeId}.example`, port: 19090 + nodeId }]
-  }
-
-  get brokerConfigs() {
-    return this.#cluster.shared.brokerConfigs
-  }
-
-  get security() {
-    return this.#cluster.shared.security
-  }
-
-  get clusterId(): string {
-    return this.#cluster.shared.clusterId
   }
 
   /** From now on it sees what there is now, until it catches up. */
@@ -172,7 +178,7 @@ export class MemoryNode implements Storage {
     this.#past = { topics: this.topics(), leaders }
   }
 
-  async catchUp(): Promise<boolean> {
+  override async catchUp(): Promise<boolean> {
     this.catchUps++
     await null
     if (this.isCutOff || !this.isLeased) return false
@@ -187,24 +193,26 @@ export class MemoryNode implements Storage {
     if (this.#past === null) for (const listener of [...this.#listeners]) listener()
   }
 
-  onChange(listener: () => void): () => void {
+  override onChange(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  nodes(): readonly ClusterNode[] {
+  override nodes(): readonly ClusterNode[] {
     return [...this.#cluster.nodes.values()].sort((a, b) => a.nodeId - b.nodeId)
   }
 
-  topics(): readonly Topic[] {
+  override topics(): readonly Topic[] {
     return this.#past?.topics ?? this.#cluster.shared.topics().map(topic => this.#view(topic))
   }
 
-  topicByName(name: string): Topic | undefined {
-    return this.topics().find(topic => topic.name === name)
+  override topicByName(name: string): Topic | undefined {
+    if (this.#past !== null) return this.#past.topics.find(topic => topic.name === name)
+    const topic = this.#cluster.shared.topicByName(name)
+    return topic && this.#view(topic)
   }
 
-  topicById(id: TopicId): Topic | undefined {
+  override topicById(id: TopicId): Topic | undefined {
     return this.topics().find(topic => topic.id === id)
   }
 
@@ -215,47 +223,45 @@ export class MemoryNode implements Storage {
     throw new TidelogError('TIMED_OUT', 'the cluster did not decide in time; the change may still be made')
   }
 
-  async createTopic(spec: TopicSpec): Promise<CreateOutcome> {
+  override async createTopic(spec: TopicSpec): Promise<CreateOutcome> {
     await this.#decide()
-    const outcome = await this.#cluster.shared.createTopic(spec)
+    const outcome = await this.#cluster.shared.createTopic({ ...spec, replicationFactor: 1, assignments: [] })
     if (outcome.error !== 'NONE') return outcome
-    const topic = this.#cluster.shared.topicById(outcome.topic.id) as MemoryTopic
+    const topic = this.#cluster.shared.topicById(outcome.topic.id) as TestTopic
     this.#cluster.place(topic, 0, spec.replicationFactor, spec.assignments)
     this.#cluster.changed()
     return { error: 'NONE', topic: this.#view(topic) }
   }
 
-  async createPartitions(id: TopicId, total: number, assignments?: Assignments): Promise<GrowOutcome> {
+  override async createPartitions(id: TopicId, total: number, assignments?: Assignments): Promise<GrowOutcome> {
     const { shared } = this.#cluster
     const from = shared.topicById(id)?.partitions.length ?? 0
     const outcome = await shared.createPartitions(id, total)
     const topic = shared.topicById(id)
-    if (topic !== undefined) this.#cluster.place(topic, from, topic.replicationFactor, assignments)
+    if (topic !== undefined) this.#cluster.place(topic, from, factorOf(topic), assignments)
     this.#cluster.changed()
     return outcome
   }
 
-  async reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
+  override async reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
     const partitions = this.#cluster.shared.topicById(id)?.partitions ?? []
     await null
     return moves.map(({ partition: index, replicas }) => {
-      const partition = partitions[index] as MemoryPartition
+      const partition = partitions[index] as TestPartition
       partition.move = null
       if (replicas !== null) this.#cluster.reassign(partition, replicas)
       return done
     })
   }
 
-  async replicate(id: TopicId, factor: number): Promise<ChangeOutcome> {
+  override async replicate(id: TopicId, factor: number): Promise<ChangeOutcome> {
     await this.#decide()
-    const topic = this.#cluster.shared.replicateTo(id, factor)
-    await null
-    this.#cluster.place(topic, 0, factor)
+    this.#cluster.place(this.#cluster.shared.topicById(id) as TestTopic, 0, factor)
     this.#cluster.changed()
     return done
   }
 
-  async electLeaders(id: TopicId, elections: readonly Election[]): Promise<readonly ChangeOutcome[]> {
+  override async electLeaders(id: TopicId, elections: readonly Election[]): Promise<readonly ChangeOutcome[]> {
     const partitions = this.#cluster.shared.topicById(id)?.partitions ?? []
     await null
     for (const { partition, leader } of elections) partitions[partition]?.moveTo(leader)
@@ -263,26 +269,18 @@ export class MemoryNode implements Storage {
     return elections.map(() => done)
   }
 
-  async configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>) {
-    return this.#cluster.shared.configureTopic(id, version, configs)
-  }
-
-  async deleteTopic(id: TopicId) {
+  override async deleteTopic(id: TopicId) {
     const error = await this.#cluster.shared.deleteTopic(id)
     this.#cluster.changed()
     return error
   }
 
-  async allocateProducerIds() {
+  override async allocateProducerIds() {
     await this.#decide()
     return this.#cluster.shared.allocateProducerIds()
   }
 
-  logDirs() {
-    return this.#cluster.shared.logDirs()
-  }
-
-  quorum(): Quorum {
+  override quorum(): Quorum {
     const { shared, controller } = this.#cluster
     const { voters, ...rest } = shared.quorum()
     const members = this.nodes().map(({ nodeId }) => ({ ...voters[0]!, nodeId }))
@@ -290,171 +288,77 @@ export class MemoryNode implements Storage {
   }
 
   /** Null: as it is. */
-  leaderSeen(partition: MemoryPartition) {
+  leaderSeen(partition: TestPartition) {
     return this.#past?.leaders.get(partition) ?? null
   }
 
-  #view(topic: MemoryTopic): Topic {
-    return { ...topic, partitions: topic.partitions.map(partition => this.#replica(partition)) }
+  #view(topic: TestTopic): Topic {
+    const known = this.#views.get(topic)
+    const replicationFactor = factorOf(topic)
+    if (known?.replicationFactor === replicationFactor) return known
+    const { minInsyncReplicas } = topicSettings(this.#cluster.configs, topic.configs)
+    const partitions = topic.partitions.map(partition => this.#replica(partition))
+    const view = { ...topic, settings: { ...topic.settings, minInsyncReplicas }, replicationFactor, partitions }
+    this.#views.set(topic, view)
+    return view
   }
 
-  #replica(partition: MemoryPartition): MemoryReplica {
-    const replica = this.#replicas.get(partition) ?? new MemoryReplica(partition, this)
+  #replica(partition: TestPartition): ScriptedReplica {
+    const replica = this.#replicas.get(partition) ?? new ScriptedReplica(partition, this)
     this.#replicas.set(partition, replica)
     return replica
   }
 }
 
 /** A partition from one node's point of view. */
-class MemoryReplica implements PartitionStore {
-  readonly topicId: TopicId
-  readonly index: number
-  readonly #of: MemoryPartition
-  readonly #node: MemoryNode
+class ScriptedReplica extends forwarding<PartitionStore>() {
+  override readonly isIrreplaceable = false
+  readonly #of: TestPartition
+  readonly #node: ScriptedNode
 
-  constructor(of: MemoryPartition, node: MemoryNode) {
-    this.topicId = of.topicId
-    this.index = of.index
+  constructor(of: TestPartition, node: ScriptedNode) {
+    super(of)
     this.#of = of
     this.#node = node
   }
 
-  get leader(): NodeId {
+  override get leader(): NodeId {
     return (this.#node.leaderSeen(this.#of) ?? this.#of).leader
   }
 
-  get leaderEpoch(): LeaderEpoch {
+  override get leaderEpoch(): LeaderEpoch {
     return (this.#node.leaderSeen(this.#of) ?? this.#of).leaderEpoch
   }
 
-  get replicas(): readonly NodeId[] {
-    return this.#of.replicas
-  }
-
-  get inSyncReplicas(): readonly NodeId[] {
-    return this.#of.inSyncReplicas
-  }
-
-  get redundancy() {
-    return this.#of.redundancy
-  }
-
-  get move() {
-    return this.#of.move
-  }
-
-  readonly isIrreplaceable = false
-
-  get isReady(): boolean {
-    return this.#of.isReady
-  }
-
-  get logStartOffset(): Offset {
-    return this.#of.logStartOffset
-  }
-
   /** Others hear of it late: here never. */
-  get highWatermark(): Offset {
+  override get highWatermark(): Offset {
     return this.leader === this.#node.nodeId ? this.#of.highWatermark : this.#of.logStartOffset
   }
 
-  get lastStableOffset(): Offset | null {
+  override get lastStableOffset(): Offset | null {
     return this.leader === this.#node.nodeId ? this.#of.lastStableOffset : this.#of.logStartOffset
   }
 
-  openTransaction(producerId: number) {
-    return this.#of.openTransaction(producerId)
-  }
-
-  mayHaveAborted() {
-    return this.#of.mayHaveAborted()
-  }
-
-  transactionsIn() {
-    return this.#of.transactionsIn()
-  }
-
-  abortedIn(from: Offset, to: Offset) {
-    return this.#of.abortedIn(from, to)
-  }
-
-  async appendMarker(marker: TransactionMarker): Promise<AppendOutcome> {
+  override async appendMarker(marker: TransactionMarker): Promise<AppendOutcome> {
     const isLeader = this.leader === this.#node.nodeId && this.#of.leader === this.leader
     return isLeader ? this.#of.appendMarker(marker) : movedAway
   }
 
-  get logEndOffset(): Offset {
-    return this.#of.logEndOffset
-  }
-
-  readonly tiers = null
-
-  get storedBytes(): number {
+  override get storedBytes(): number {
     return this.leader === this.#node.nodeId ? this.#of.storedBytes : 0
   }
 
-  get traffic() {
-    return this.#of.traffic
-  }
-
-  segments() {
-    return this.#of.segments()
-  }
-
-  timeOf(at: Offset) {
-    return this.#of.timeOf(at)
-  }
-
-  endOfEpoch(epoch: number) {
-    return this.#of.endOfEpoch(epoch)
-  }
-
-  epochOf(at: Offset) {
-    return this.#of.epochOf(at)
-  }
-
-  producers() {
-    return this.#of.producers()
-  }
-
   /** A leader that is fenced and does not know it yet gets nothing acknowledged. */
-  async append(batch: Batch, acks: Acks): Promise<AppendOutcome> {
+  override async append(batch: Batch, acks: Acks): Promise<AppendOutcome> {
     if (this.leader !== this.#node.nodeId) return movedAway
     const isFenced = this.#of.leader !== this.leader || this.#of.leaderEpoch !== this.leaderEpoch
-    if (!isFenced) return this.#written(batch) ?? this.#of.append(batch, acks)
+    if (!isFenced) return this.#of.append(batch, acks)
     await new Promise<void>(resolve => this.#node.onChange(resolve))
     return movedAway
   }
 
-  /** What an idempotent producer sent before is there already. */
-  #written({ header }: Batch): AppendOutcome | null {
-    const { producerId, baseSequence } = header
-    const isSame = (other: BatchHeader) => other.producerId === producerId && other.baseSequence === baseSequence
-    const found =
-      producerId < 0 || baseSequence < 0 ? undefined : this.#of.batches.find(stored => isSame(stored.header))
-    if (found === undefined) return null
-    const { logStartOffset } = this.#of
-    return { error: 'NONE', baseOffset: found.header.baseOffset as Offset, logAppendTimeMs: -1, logStartOffset }
-  }
-
-  read(request: ReadRequest) {
-    return this.#of.read(request)
-  }
-
-  findByTime(timestampMs: number) {
-    return this.#of.findByTime(timestampMs)
-  }
-
-  findMaxTimestamp() {
-    return this.#of.findMaxTimestamp()
-  }
-
-  deleteRecords(before: Offset) {
-    return this.#of.deleteRecords(before)
-  }
-
   /** It changes for this node also when the node learns of what has changed before. */
-  onChange(listener: () => void): () => void {
+  override onChange(listener: () => void): () => void {
     const unsubscribers = [this.#of.onChange(listener), this.#node.onChange(listener)]
     return () => {
       for (const unsubscribe of unsubscribers) unsubscribe()
