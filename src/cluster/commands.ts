@@ -112,7 +112,7 @@ export function tooNew(what: string): TidelogError {
   const known = `this program knows feature levels up to ${newestFeatureLevel}`
   return new TidelogError(
     'FORMAT',
-    `${what}, and ${known}: go on with the newer program, or restore a backup of the time before it`,
+    `${what}, and ${known}: go on with the newer program, or restore a backup of the time before it into another directory (in a cluster, on all nodes), which loses the records written since`,
   )
 }
 

@@ -14,9 +14,22 @@ export class RefusedDisk extends TidelogError {
   }
 }
 
+const howToRejoin =
+  'If the node has a newer directory, start it with that one. If it is to run on this one, stop any other process with this node id, run `tidelog rejoin` with its --data-dir and start the node again; it joins as a new disk, and the cluster takes back what only this directory has'
+
 /** This advice is safe whatever the directory holds. */
-export const rejoinAdvice =
-  'Do not delete the directory: it may have the last copy of some records. If the node has a newer directory, start it with that one. If it is to run on this one, stop any other process with this node id, run `tidelog rejoin` with its --data-dir and start the node again; it joins as a new disk, and the cluster takes back what only this directory has'
+export const rejoinAdvice = `Do not delete the directory: it may have the last copy of some records. ${howToRejoin}`
+
+/** Only a drain moves the records. A node that is removed as dead may have the last copy of some. */
+export const drainedAdvice =
+  'If the node was drained on this directory and then removed, its records have moved, and the directory can be deleted once `tidelog cluster health` says healthy'
+
+/** The other nodes do not tell why the cluster continued without a directory, but the operator knows. */
+export const leftBehindAdvice = `${drainedAdvice}. Do not delete the directory in any other case: it may have the last copy of some records. ${howToRejoin}`
+
+/** No other node has the state of a standalone broker, so its own files contradict each other. */
+export const standaloneAdvice =
+  'Its identity file and its journal are from different times. Start with the newer directory, or restore a backup into another directory and keep this one; without either, start with --accept-data-loss to continue without the records and topics that this directory lacks'
 
 export const lostStateText = (nodeId: number): string =>
   `this data directory lacks writes that node ${nodeId} has confirmed to other nodes, as after a rollback to a snapshot or the loss of its journal`

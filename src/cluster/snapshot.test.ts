@@ -29,7 +29,7 @@ describe('a snapshot', () => {
     metadata.featureLevel = newestFeatureLevel + 1
     assert.throws(() => decodeMetadata(encodeMetadata(metadata)), {
       code: 'FORMAT',
-      message: `the metadata is at feature level ${newestFeatureLevel + 1}, and this program knows feature levels up to ${newestFeatureLevel}: go on with the newer program, or restore a backup of the time before it`,
+      message: `the metadata is at feature level ${newestFeatureLevel + 1}, and this program knows feature levels up to ${newestFeatureLevel}: go on with the newer program, or restore a backup of the time before it into another directory (in a cluster, on all nodes), which loses the records written since`,
     })
   })
 

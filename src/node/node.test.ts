@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
 import type { NewBatch, ProduceResult } from '../chain/events.ts'
 import { placeTopic } from '../cluster/control/placement.ts'
+import { standaloneAdvice } from '../cluster/refused-disk.ts'
 import type { Snapshot } from '../raft/events.ts'
 import { DiskImage } from '../sim/cores/image.ts'
 import { LoneNode, self, topicId } from './testing/lone-node.ts'
@@ -170,7 +171,8 @@ describe('the boots of a node', () => {
     new LoneNode({ image, seed: 3 }).start()
     image.identity = copy
     const old = new LoneNode({ image, seed: 4 }).start()
-    assert.deepEqual(old.halts, ['node 1 has started since this data directory was copied: it is an older copy'])
+    const why = 'node 1 has started since this data directory was copied: it is an older copy'
+    assert.deepEqual(old.halts, [`${why}. ${standaloneAdvice}`])
     assert.deepEqual([image.identity, old.node.chain], [copy, null])
   })
 })

@@ -12,7 +12,7 @@ import type { TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import { type Command, elastic, newestFeatureLevel } from '../cluster/commands.ts'
 import type { Outcome } from '../cluster/outcome.ts'
-import { RefusedDisk } from '../cluster/refused-disk.ts'
+import { drainedAdvice, RefusedDisk, standaloneAdvice } from '../cluster/refused-disk.ts'
 import type { BootIdentity, NodeStart } from './ports.ts'
 import type { Proposals } from './proposals.ts'
 import type { RequestFailure } from './requests.ts'
@@ -220,8 +220,8 @@ export class Registration {
   }
 
   #refusalOf({ error, message }: Extract<Outcome, { readonly ok: false }>): string | RefusedDisk {
-    const canRejoin = error === 'STALE' && this.#before.confirmed > 0 && this.#node.others.length > 0
-    return canRejoin ? new RefusedDisk(message) : message
+    if (error !== 'STALE' || this.#before.confirmed === 0) return message
+    return this.#node.others.length > 0 ? new RefusedDisk(message) : `${message}. ${standaloneAdvice}`
   }
 
   /**
@@ -234,10 +234,7 @@ export class Registration {
     const { nodeId, diskId, incarnation } = this.peer
     // A configuration error, so that supervisors do not restart the node.
     if (this.#node.metadata.lostDisks.has(diskId)) {
-      throw new TidelogError(
-        'CONFIG',
-        `node ${nodeId} was removed from the cluster and stops; its data directory can be deleted once \`tidelog cluster health\` says healthy`,
-      )
+      throw new TidelogError('CONFIG', `node ${nodeId} was removed from the cluster and stops. ${drainedAdvice}`)
     }
     const known = this.#node.metadata.nodes.get(nodeId)
     if (known === undefined || known.incarnation <= incarnation) return

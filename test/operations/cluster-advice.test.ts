@@ -1,8 +1,12 @@
 /** Node 1 of a real cluster has one mishap after another, and follows the advice that it gets. The cluster is healthy after each. */
 import assert from 'node:assert/strict'
-import { cp, rename, rm } from 'node:fs/promises'
+import { cp, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import type { NodeId } from '../../src/base/ids.ts'
+import { readCommitted } from '../../src/broker/testing/committed-reader.ts'
+import { proposeAtLevel } from '../../src/engine/api/propose-at-level.ts'
+import { OperatedCluster } from '../../src/engine/health.test-kit.ts'
 import {
   accept,
   append,
@@ -169,4 +173,57 @@ it('a stateless node whose directory is refused starts with an empty one', async
   assert.match(await lastWords(founder(3)), /The object store has all its records, .* with an empty data directory/)
   await rm(third.dataDir, { recursive: true })
   assert.deepEqual(await healthyValues((await ready(founder(3)))[0]), ['one'])
+})
+
+it('the directory of a node that was drained and removed is deleted, and no record is lost', async () => {
+  await using at = await site(small)
+  await writeFile(at.pathOf('secret'), 'a secret of sixteen bytes and more\n')
+  const [firstPort, secondPort] = [await steadyPort(), await steadyPort()]
+  const spawn = (name: string, port: number, ...flags: string[]) =>
+    at.spawn(name, '--peer-port', `${port}`, '--cluster-secret-file', at.pathOf('secret'), ...flags)
+  const [first] = await ready(spawn('first', firstPort))
+  await create(first, 'orders', 2)
+  for (const value of ['one', 'two', 'three']) await append(first, 'orders', value)
+  const [second] = await ready(spawn('second', secondPort, '--join', `localhost:${firstPort}`))
+  await cliAt(second).text(['cluster', 'drain', '1', '--wait'])
+  await cliAt(second).text(['cluster', 'remove', '1'])
+  const advice = /drained on this directory and then removed, .* can be deleted once `tidelog cluster health` says/
+  assert.match(await lastWords(first), advice)
+  const atRestart = await lastWords(spawn('first', firstPort))
+  assert.match(atRestart, advice)
+  assert.match(atRestart, /this node was removed .* Do not delete the directory in any other case/)
+  await untilHealthy(second)
+  await rm(first.dataDir, { recursive: true })
+  assert.deepEqual(await healthyValues(second), ['one', 'two', 'three'])
+})
+
+describe('a lost node, whose removal was interrupted, cannot be drained', () => {
+  const nodeId = 3 as NodeId
+  async function follow(count: number, advice: (world: OperatedCluster) => Promise<void>): Promise<void> {
+    await using world = await OperatedCluster.start(count)
+    await world.create('orders', [3, 1, 2])
+    await world.write('orders', ['one'], ['two'])
+    await world.untilHealthy()
+    await world.cluster.stop(nodeId)
+    const { node, health } = world.any.engine
+    await world.until('node 3 is down', () => node.metadata.nodes.get(nodeId)?.isUp === false)
+    // The first of the two commands of `cluster remove --dead`.
+    assert.ok((await proposeAtLevel(node, { do: 'setNodeState', nodeId, state: 'lost', nowMs: 0 })).ok)
+    for (const action of ['drain', 'undrain'] as const) {
+      const { message } = await health.departures.change({ nodeId, action })
+      assert.equal(message, 'node 3 is lost: remove it, or start a replacement')
+    }
+    await advice(world)
+    await world.untilHealthy()
+    assert.equal(await world.produce('orders', ['three']), 'NONE')
+    assert.deepEqual((await readCommitted(await world.leaderOf('orders'), 'orders', 0)).values, ['one', 'two', 'three'])
+  }
+
+  it('and is removed', () =>
+    follow(4, async ({ any: { engine } }) => {
+      assert.equal((await engine.health.departures.change({ nodeId, action: 'remove' })).error, 'NONE')
+      assert.equal(engine.health.departures.stateOf(nodeId), 'removed')
+    }))
+
+  it('and is replaced', () => follow(3, world => world.cluster.replaceDisk(nodeId)))
 })

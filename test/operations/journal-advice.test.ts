@@ -1,58 +1,10 @@
 /** A standalone broker with a damaged or missing journal follows the advice that it gets, and ends healthy with all records or the announced loss. */
 import assert from 'node:assert/strict'
-import { cp, rename, rm, truncate } from 'node:fs/promises'
-import { join } from 'node:path'
-import { after, before, describe, it } from 'node:test'
-import { accept, append, create, healthyValues, lastWords, offline, small, untilFlushed } from '../support/advice.ts'
+import { cp, rename, rm, truncate, writeFile } from 'node:fs/promises'
+import { describe, it } from 'node:test'
+import { accept, append, create, healthyValues, lastWords, offline, untilFlushed } from '../support/advice.ts'
 import { destroyGroup, findInJournal, moveFiles, zeroSector } from '../support/damaged-journal.ts'
-import { cliAt, site } from '../support/stateless-site.ts'
-import type { Tidelog } from '../support/tidelog.ts'
-
-let at: Awaited<ReturnType<typeof site>>
-let copies = 0
-
-/**
- * `stopped` has the record `one` in its journal, and no segment file. `killed` has `one` and `two` in a segment file and in the backup;
- * `newest` and the topics `lately` and `last` are only in its journal.
- */
-before(async () => {
-  at = await site(small)
-  await (await at.start('stranger')).stop()
-  const first = await at.start('stopped')
-  await create(first, 'orders', 2)
-  await append(first, 'orders', 'one')
-  await first.stop()
-  await cp(at.pathOf('stopped'), at.pathOf('killed'), { recursive: true })
-  const node = await at.start('killed')
-  await append(node, 'orders', 'two')
-  await untilFlushed(node.dataDir)
-  await cliAt(node).text(['backup', at.pathOf('backups')])
-  await node.stop()
-  const last = await at.start('killed')
-  await create(last, 'lately')
-  await append(last, 'orders', 'newest')
-  await create(last, 'last')
-  await append(last, 'last', 'end')
-  await last.kill()
-})
-after(() => at[Symbol.asyncDispose]())
-
-async function copyOf(original: string) {
-  const name = `copy-${++copies}`
-  const dir = at.pathOf(name)
-  await cp(at.pathOf(original), dir, { recursive: true })
-  const refusal = (...flags: string[]) => lastWords(at.spawn(name, ...flags))
-  /** Starts once with these flags. The broker has these records and takes another, and its next start needs no `--accept-data-loss`. */
-  const endsWith = async (values: readonly string[], ...flags: string[]): Promise<void> => {
-    const node = await at.start(name, ...flags)
-    assert.deepEqual(await healthyValues(node), values)
-    await append(node, 'orders', 'after')
-    await node.kill()
-    await using next: Tidelog = await at.start(name, ...flags.filter(flag => flag !== accept))
-    assert.deepEqual(await healthyValues(next), [...values, 'after'])
-  }
-  return { name, dir, journal: join(dir, 'journal'), refusal, endsWith }
-}
+import { at, copyOf, restoreInPlaceOf } from './standalone-copies.ts'
 
 const newestFile = async (dir: string) => (await findInJournal(dir, 'newest')).path
 const strangersFile = () => at.pathOf('stranger/journal/000001.journal')
@@ -78,8 +30,7 @@ describe('a journal that cannot be read', () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
     await zeroSector(await newestFile(dir), 0)
     assert.match(await refusal(), /restore a standalone broker from a backup into another directory/)
-    await rename(dir, `${dir}-kept`)
-    await offline.text(['restore', at.pathOf('backups'), '--data-dir', dir])
+    await restoreInPlaceOf(dir)
     await endsWith(['one', 'two'])
   })
 })
@@ -131,24 +82,37 @@ describe('a journal with a group that is destroyed', () => {
   })
 })
 
-describe('a data directory with files of different times', () => {
-  it('is left as it is when the backup is restored', async () => {
-    const { dir, refusal, endsWith } = await copyOf('killed')
-    await cp(at.pathOf('stopped/identity'), join(dir, 'identity'))
-    assert.match(
-      await refusal(),
-      /different times .* restore a complete copy into an empty directory and keep this one/,
-    )
-    await rename(dir, `${dir}-kept`)
-    await offline.text(['restore', at.pathOf('backups'), '--data-dir', dir])
-    await endsWith(['one', 'two'])
+describe('a journal that lacks a file between others', () => {
+  it('is moved elsewhere, and the records in segment files stay', async () => {
+    const { name, dir, journal, refusal, endsWith } = await copyOf('killed')
+    const node = await at.start(name)
+    await append(node, 'orders', 'in the first file')
+    await untilFlushed(dir, 2)
+    await create(node, 'bulk')
+    const { path, bytes } = await findInJournal(dir, 'in the first file')
+    for (let written = 0; written <= bytes.length; written += 1 << 19) await append(node, 'bulk', 'x'.repeat(1 << 19))
+    await node.kill()
+    await rm(path)
+    assert.match(await refusal(), /has files of different times \(the journal has no part \d+/)
+    assert.match(await refusal(accept), /journal file number \d+ is missing .* move the files in journal\/ elsewhere/)
+    await moveFiles(journal, `${dir}-aside`)
+    await endsWith(['one', 'two', 'newest', 'in the first file'], accept)
   })
+})
 
-  it('whose journal lacks the last starts goes on after --accept-data-loss', async () => {
-    const { name, dir, endsWith } = await copyOf('stopped')
-    await cp(at.pathOf('killed/identity'), join(dir, 'identity'))
-    await assert.rejects(at.start(name), /older copy/)
-    await endsWith(['one'], accept)
+describe('a journal that has lost the seal of a segment', () => {
+  it('is left as it is when the backup is restored into another directory', async () => {
+    const { name, dir, refusal, endsWith } = await copyOf('killed')
+    const node = await at.start(name)
+    await create(node, 'sealed', 1)
+    await append(node, 'sealed', 'before the seal')
+    await untilFlushed(dir, 2)
+    await node.kill()
+    const { path, bytes, at: position } = await findInJournal(dir, 'before the seal')
+    await writeFile(path, bytes.fill(0, bytes.indexOf('TGRP', position)))
+    assert.match(await refusal(), /lost the newest changes .* sealed-0 .* Restore a backup into another directory/)
+    await restoreInPlaceOf(dir)
+    await endsWith(['one', 'two'])
   })
 })
 
@@ -163,24 +127,5 @@ describe('a journal file of another disk', () => {
     await rename(path, `${dir}-aside`)
     await rename(`${dir}-own`, path)
     await endsWith(['one', 'two', 'newest'])
-  })
-})
-
-describe('a journal directory whose data directory is lost', () => {
-  it('is moved elsewhere with its records, and the backup takes its place', async () => {
-    const { dir, refusal, endsWith } = await copyOf('killed')
-    const [fast, aside] = [`${dir}-fast`, `${dir}-aside`]
-    const move = ['move-journal', '--data-dir', dir, '--to', fast]
-    await offline.text(move)
-    await rm(dir, { recursive: true })
-    const advice = /only if that data directory is lost, move these files elsewhere, and keep them/
-    assert.match(await refusal('--journal-dir', fast), advice)
-    await offline.text(['restore', at.pathOf('backups'), '--data-dir', dir])
-    assert.match(await refusal('--journal-dir', fast), /move it with 'tidelog move-journal/)
-    assert.match((await offline.run(move)).stderr, advice)
-    await moveFiles(fast, aside)
-    await offline.text(move)
-    await endsWith(['one', 'two'], '--journal-dir', fast)
-    await findInJournal(aside, 'newest')
   })
 })

@@ -34,10 +34,11 @@ export async function append(node: Tidelog, topic: string, value: string): Promi
   await eventually(waitMs, `${value} in ${topic}`, async () => (await client.produce(topic, 0, batch)).error === 'NONE')
 }
 
-/** Until a sealed segment is in its file, and needs the journal no more. */
-export async function untilFlushed(dataDir: string): Promise<void> {
+/** Until so many sealed segments are in their files, and need the journal no more. */
+export async function untilFlushed(dataDir: string, count = 1): Promise<void> {
   const files = () => readdir(join(dataDir, 'topics'), { recursive: true })
-  await eventually(waitMs, 'a seal file', async () => (await files()).some(name => name.endsWith('.seal')))
+  const seals = async () => (await files()).filter(name => name.endsWith('.seal'))
+  await eventually(waitMs, 'a seal file', async () => (await seals()).length >= count)
 }
 
 export interface Report {

@@ -16,7 +16,7 @@ import {
   randomId,
   saveIdentity,
 } from '../../cluster/identity.ts'
-import { type RefusedDisk, rejoinAdvice, statelessAdvice } from '../../cluster/refused-disk.ts'
+import { leftBehindAdvice, type RefusedDisk, rejoinAdvice, statelessAdvice } from '../../cluster/refused-disk.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { Random } from '../../io/random.ts'
 import type { NodeDisk } from '../../node/node-disk.ts'
@@ -66,7 +66,8 @@ export async function noteRefusal(disk: NodeDisk | null, identity: NodeIdentity,
   const isStateless = identity.statelessEra !== notStateless
   // A disk failure is reported separately.
   if (!isStateless) await disk?.noteRefusal(refusal).catch(() => {})
-  return new TidelogError('CONFIG', `${refusal.message}. ${isStateless ? statelessAdvice : rejoinAdvice}`)
+  const advice = isStateless ? statelessAdvice : refusal.hasLostState ? rejoinAdvice : leftBehindAdvice
+  return new TidelogError('CONFIG', `${refusal.message}. ${advice}`)
 }
 
 /**

@@ -58,8 +58,8 @@ export async function noteSegmentId(
 }
 
 /**
- * A node without others whose journal is gone, or has lost its last registration, goes on like a restored backup once somebody accepts
- * the loss. Its own metadata would refuse it otherwise. Nothing is saved here: the start may still be refused.
+ * A node without others whose journal is gone, or is from another time than its identity file, goes on like a restored backup once an
+ * operator accepts the loss. Its own metadata would refuse it otherwise. Nothing is saved here: the start may still be refused.
  */
 export async function afterLostJournal(
   identity: NodeIdentity,
@@ -69,11 +69,13 @@ export async function afterLostJournal(
   if (!store.settings.acceptDataLoss || !hasRun(identity) || identity.statelessEra !== notStateless) return identity
   const metadata = metadataAtStart(restored, [])
   const isGone = store.isJournalDamaged && store.damage === 0
-  if (!isGone && metadata.recordedIncarnation(identity.nodeId as NodeId) >= identity.confirmed) return identity
+  const recorded = metadata.recordedIncarnation(identity.nodeId as NodeId)
+  const attempted = Math.max(identity.attempted, identity.confirmed)
+  if (!isGone && identity.confirmed <= recorded && recorded <= attempted) return identity
   // A cluster node that was started without its cluster options.
   if (((await loadKnownNodes(store.io.disk, identity)) ?? []).length > 0) return identity
   const life = identity.newLife === goesOn && { newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
-  return { ...identity, ...life, confirmed: 0, attempted: Math.max(identity.attempted, identity.confirmed) }
+  return { ...identity, ...life, confirmed: 0, attempted: Math.max(attempted, recorded) }
 }
 
 /**

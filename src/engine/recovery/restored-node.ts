@@ -57,7 +57,7 @@ export class RestoredNode {
       return end === undefined ? [] : [{ id, name, end, leaderEpoch: own.partition(id)?.leaderEpoch ?? 0 }]
     })
     parts.warn(
-      'this node starts from a backup: records written after the newest backup that takes part are missing. Start all nodes within 10 s of each other, or the newest backup first',
+      'this node starts from a backup: records written after the earliest backup of the cluster may be missing, and each node logs those that its own backup has. To lose the fewest, start all nodes within 10 s of each other, or the newest backup first',
     )
   }
 

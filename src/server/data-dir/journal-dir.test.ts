@@ -59,7 +59,10 @@ test('a start is refused with an empty, missing, foreign, outdated or forgotten 
   await assert.rejects(start(unmounted, fast, true), refused(/does not belong to/))
   await fs.cp(fast, join(root, 'copy'), { recursive: true })
   await moveJournal(data, faster)
-  await assert.rejects(start(data, join(root, 'copy'), true), refused(/does not belong to/))
+  await assert.rejects(
+    start(data, join(root, 'copy'), true),
+    refused(/another journal than the one that .*data last used/),
+  )
 })
 
 test('a journal disk may be mounted elsewhere, is locked, and can be given up', async t => {
@@ -72,7 +75,7 @@ test('a journal disk may be mounted elsewhere, is locked, and can be given up', 
   await assert.rejects(start(data, faster), { code: 'DATA_DIR_IN_USE' })
   await taken?.lock.release()
   assert.equal(await start(data, fast, true), null)
-  await assert.rejects(start(data, faster), refused(/does not belong to/))
+  await assert.rejects(start(data, faster), refused(/another journal than the one that .*data last used/))
 })
 
 test('a move that is interrupted leaves a whole journal', async t => {

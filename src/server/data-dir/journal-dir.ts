@@ -168,10 +168,17 @@ async function mustBeUnused(path: string, dataDir: string): Promise<void> {
   const ownersLink = owner === null ? null : await readLabel(join(owner.directory, journalFolder), link)
   const isPromised = owner !== null && ownersLink?.id === owner.id
   if (!isPromised && (await namesIn(join(path, journalFolder))).length === 0) return
+  const aside = 'move these files elsewhere, and keep them: they may be the last copy of its newest records'
+  const isSamePath = owner?.directory === dataDir
+  if (isSamePath && ownersLink !== null) {
+    const advice = `mount the two disks that were last used together; only if one of them is lost, ${aside}`
+    throw refusal(path, `has another journal than the one that ${dataDir} last used; ${advice}`)
+  }
   const whose = owner === null ? '' : ` (last used with ${owner.directory})`
-  const advice =
-    'check that both disks are mounted; only if that data directory is lost, move these files elsewhere, and keep them: they may be the last copy of its newest records'
-  throw refusal(path, `has a journal that does not belong to ${dataDir}${whose}; ${advice}`)
+  const what = isSamePath
+    ? `has the journal of another data directory, which was at ${dataDir} before`
+    : `has a journal that does not belong to ${dataDir}${whose}`
+  throw refusal(path, `${what}; check that both disks are mounted; only if that data directory is lost, ${aside}`)
 }
 
 const refusal = (path: string, what: string) => new TidelogError('CONFIG', `journal directory ${path}: ${what}`)

@@ -40,10 +40,10 @@ export function refusalText({ why, self, peer, where, versions, dialer }: Refuse
     case 'wrong secret':
       return `${other} has another cluster secret: start all nodes with the same --cluster-secret-file`
     case 'lost disk': {
-      const how = 'the node was removed or replaced, or `tidelog cluster recover` gave up its disk'
+      const how = 'was removed or replaced, or `tidelog cluster recover` gave up its disk'
       if (peer?.diskId != null && self.lostDisks.includes(peer.diskId))
-        return `${other} is refused, as ${how}; its own log says what to do`
-      return `${other} says that the cluster continued without this data directory: ${how}`
+        return `${other} is refused, as that node ${how}; its own log says what to do`
+      return `${other} says that the cluster continued without this data directory: this node ${how}`
     }
     case 'other mode':
       return `of this node and ${other} only one is stateless: start all nodes of a cluster with --stateless, or none`

@@ -1,0 +1,117 @@
+/** Real processes follow the advice to restore a backup, and end healthy with all records or the announced loss. */
+import assert from 'node:assert/strict'
+import { readdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { newestFeatureLevel } from '../../src/cluster/commands.ts'
+import { decodeMetadata, encodeMetadata, fromFile, metadataFile } from '../../src/cluster/snapshot.ts'
+import { loadWhole, saveWhole } from '../../src/log/whole-file.ts'
+import { nodeDisk } from '../../src/platform/disk/disk.ts'
+import { append, create, healthyValues, lastWords, offline, small, untilHealthy } from '../support/advice.ts'
+import { cliAt, ready, site, waitMs } from '../support/stateless-site.ts'
+import { steadyPort, type Tidelog } from '../support/tidelog.ts'
+
+/** Returns the path of the new backup. */
+async function backUp(node: Tidelog, folder: string, ...flags: string[]): Promise<string> {
+  return ((await cliAt(node).json(['backup', folder, ...flags, '--output', 'json'])) as { path: string }).path
+}
+
+it('a directory of a newer release is left as it is, and the backup loses only the records written since', async () => {
+  await using at = await site(small)
+  const node = await at.start('node')
+  await create(node, 'orders')
+  await append(node, 'orders', 'before')
+  await backUp(node, at.pathOf('backups'))
+  await append(node, 'orders', 'since')
+  await node.stop()
+  const disk = nodeDisk(node.dataDir)
+  const file = await loadWhole(disk, 'metadata', metadataFile)
+  assert.ok(file)
+  const metadata = decodeMetadata(fromFile(file).state)
+  metadata.featureLevel = newestFeatureLevel + 1
+  await saveWhole(disk, 'metadata', metadataFile, { ...file, state: encodeMetadata(metadata) })
+  assert.match(
+    await lastWords(at.spawn('node')),
+    /restore a backup of the time before it into another directory .* loses the records written since/,
+  )
+  await offline.text(['restore', at.pathOf('backups'), '--data-dir', at.pathOf('another')])
+  assert.deepEqual(await healthyValues(await at.start('another')), ['before'])
+})
+
+describe('a corrupt backup', () => {
+  it('of a data directory makes way for an earlier one, in the same directory', async () => {
+    await using at = await site(small)
+    const node = await at.start('node')
+    await create(node, 'orders')
+    await append(node, 'orders', 'one')
+    const earlier = await backUp(node, at.pathOf('backups'))
+    await append(node, 'orders', 'two')
+    const newest = await backUp(node, at.pathOf('backups'))
+    await at.wipe(node)
+    await writeFile(join(newest, 'identity'), 'corrupt')
+    const { stderr } = await offline.run(['restore', at.pathOf('backups'), '--data-dir', node.dataDir])
+    assert.match(stderr, /does not match its checksum; use another backup/)
+    await offline.text(['restore', earlier, '--data-dir', node.dataDir])
+    assert.deepEqual(await healthyValues(await at.start('node')), ['one'])
+  })
+
+  it('of an object store makes way for an earlier one, in an empty store', async () => {
+    await using at = await site({ 'tidelog.store.ack.ms': 10 })
+    const node = await at.start('node', ...at.stateless())
+    await create(node, 'orders')
+    await append(node, 'orders', 'one')
+    const backUpStore = () => backUp(node, at.pathOf('backups'), '--store', at.pathOf('store'))
+    const earlier = await backUpStore()
+    await append(node, 'orders', 'two')
+    const newest = await backUpStore()
+    await at.wipe(node)
+    const shared = await readdir(earlier, { recursive: true })
+    const own = (await readdir(newest, { recursive: true })).find(name => /\d{16}/.test(name) && !shared.includes(name))
+    await writeFile(join(newest, own as string), 'corrupt')
+    const { stderr } = await offline.run(['restore', at.pathOf('backups'), '--store', at.pathOf('second')])
+    assert.match(stderr, /does not match its checksum; restore another backup into an empty store/)
+    await offline.text(['restore', earlier, '--store', at.pathOf('third')])
+    assert.deepEqual(await healthyValues(await at.start('node', ...at.stateless('third'))), ['one'])
+  })
+})
+
+it('a newer backup that starts late names what is missing; if it starts in time, the cluster continues from it', async () => {
+  await using at = await site(small)
+  const peers: string[] = []
+  for (const id of [1, 2, 3]) peers.push(`${id}@127.0.0.1:${await steadyPort()}`)
+  const spawn = (id: number) => at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers.join(','))
+  const restore = async (...lost: Tidelog[]) => {
+    await at.wipe(...lost)
+    for (const { dataDir } of lost) await offline.text(['restore', `${dataDir}-backups`, '-D', dataDir, '--all-nodes'])
+  }
+  const nodes = await ready(spawn(1), spawn(2), spawn(3))
+  await untilHealthy(nodes[2])
+  await create(nodes[2], 'orders', 1000, [3, 1, 2])
+  await append(nodes[2], 'orders', 'in all backups')
+  await untilHealthy(nodes[2])
+  for (const node of [nodes[0], nodes[1]]) await backUp(node, `${node.dataDir}-backups`)
+  await append(nodes[2], 'orders', 'in the newest')
+  await create(nodes[2], 'lately')
+  await backUp(nodes[2], `${nodes[2].dataDir}-backups`)
+
+  await restore(...nodes)
+  const early = await ready(spawn(1), spawn(2))
+  await cliAt(early[0]).text(['produce', 'orders'], 'after\n')
+  const late = spawn(3)
+  const missing = /as the cluster continued from another backup: offsets 1 to 1 of orders-0"/
+  await late.logs(missing, waitMs)
+  assert.deepEqual(await healthyValues(early[0]), ['in all backups', 'after'])
+
+  await restore(...early, late)
+  const first = spawn(3)
+  await ready(spawn(1), spawn(2), first)
+  assert.match(
+    first.stderr,
+    /after the earliest backup .* may be missing, .* start all nodes within 10 s of each other/,
+  )
+  const values = await healthyValues(first)
+  assert.match(await cliAt(first).text(['topic', 'list']), /lately/)
+  // The recovery of a partition waits only briefly for its last replica, which a busy machine can miss.
+  if (values.length === 1) await first.logs(missing, waitMs)
+  assert.deepEqual(values, ['in all backups', 'in the newest'].slice(0, Math.max(values.length, 1)))
+})
