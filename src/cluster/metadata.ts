@@ -317,6 +317,9 @@ export class Metadata {
       return changed
     })
     this.#setTopic({ ...topic, version: topic.version + 1, partitions })
+    // Even if no partition has changed, brokers must learn the new version, or their changes would be refused as stale.
+    const first = { topicId: topic.id, index: 0 }
+    if (partitions.every((one, index) => one === topic.partitions[index])) this.#touched.set(partitionKey(first), first)
   }
 
   /** Replaces the records of many partitions, copying each topic only once. */

@@ -20,7 +20,7 @@ async function withInternalTopics(count: number, set: Record<string, string> = {
     return `${minInsync} of ${replicas}`
   }
   return Object.assign(world, {
-    change: (nodeId: number, action: 'drain' | 'undrain') =>
+    change: (nodeId: number, action: 'drain' | 'undrain' | 'remove') =>
       engine.health.departures.change({ nodeId: nodeId as NodeId, action }),
     untilBoth: (expected: string) =>
       world.until(expected, () => [offsetsTopicName, transactionTopicName].map(replication).join() === expected),
@@ -38,6 +38,16 @@ test('drains lower their replication, and undrains raise it again', async () => 
   assert.equal(replicationFactorDefault({ configs: brokerConfigs({}), storage: world.any.engine }), 1)
   for (const nodeId of [2, 3]) await world.change(nodeId, 'undrain')
   await world.untilBoth('2 of 3,2 of 3')
+})
+
+test('a topic that the removal of a node did not touch can still be configured', async () => {
+  await using world = await withInternalTopics(3)
+  await world.create('t', [1])
+  await world.write('t', ['one'])
+  await world.cluster.stop(3)
+  await world.until('the removal', async () => (await world.change(3, 'remove')).error === 'NONE')
+  const { id, version, configs } = world.topic('t')
+  assert.equal(await world.any.engine.configureTopic(id, version, new Map(configs).set('retention.ms', '9000')), 'NONE')
 })
 
 test('only a drain that lowers it raises the feature level that far', async () => {
