@@ -31,7 +31,7 @@ test('little room is told once, and again only after there was plenty', async ()
     clock,
     journalFileBytes: 1000,
     onLittle: ({ freeBytes }) => void told.push(freeBytes),
-    onGone: assert.fail,
+    onGone: () => assert.fail(),
   })
   // An empty disk: its size is its room. Below two journal files it is little, whatever share that is.
   const at = async (bytes: number) => {

@@ -107,6 +107,7 @@ test('a journal disk that fills up is reported, and the data disk is not', async
     clock,
     journalFileBytes: 1000,
     onLittle: ({ freeBytes }, of) => resolve(`${of} ${freeBytes}`),
+    onGone: () => assert.fail(),
   })
   watch.start()
   assert.equal(await told, 'journal 1500')
