@@ -103,16 +103,19 @@ export interface ChainOptions {
    * nothing is left on disk.
    */
   readonly mayHaveLost?: boolean
+  /** True at the first start from a backup. */
+  readonly isRestored?: boolean
   /** The wall-clock time. */
   readonly wallMs?: number
 }
 
 /** Creates a node's state at startup. Restored replicas get a role only when the partition's metadata arrives. */
-export function createChain({ self, settings, restored, mayHaveLost, wallMs }: ChainOptions): Chain {
+export function createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs }: ChainOptions): Chain {
   const chain: Chain = {
     self,
     settings: settings ?? defaultChainSettings,
     mayHaveLost: mayHaveLost ?? false,
+    isRestored: isRestored ?? false,
     nowMs: 0,
     wallMs: wallMs ?? 0,
     pacedMs: 0,

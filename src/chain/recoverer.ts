@@ -389,9 +389,16 @@ function proposeCompletion(
 
 // ── timeouts
 
+/**
+ * Backups are from different times, so after a restore one replica alone may have acknowledged records. For the first
+ * minute a recovery waits longer for it, but less than the three seconds after which the controller replaces a recoverer.
+ */
+const afterRestore = { forMs: 60_000, fenceWaitMs: 2000 }
+
 export function watchRecovery(turn: Turn, recovery: Recovery): void {
   const { chain } = turn
-  const { fenceWaitMs, uncleanWaitMs, resendMs } = chain.settings
+  const { uncleanWaitMs, resendMs } = chain.settings
+  const { fenceWaitMs } = chain.isRestored && chain.pacedMs < afterRestore.forMs ? afterRestore : chain.settings
   if (recovery.proposal !== null) proposeAgain(turn, recovery.proposal)
   if (recovery.phase === 'fencing') {
     if (isDue(chain, recovery.fencingSinceMs, fenceWaitMs)) decide(turn, recovery, true)

@@ -18,6 +18,8 @@ export interface Chain {
    * missing on its disk.
    */
   readonly mayHaveLost: boolean
+  /** True at the first start from a backup. */
+  readonly isRestored: boolean
   /** The monotonic time of the latest tick. */
   nowMs: number
   wallMs: number

@@ -59,6 +59,7 @@ function begin(...restored: RestoredSegment[]) {
   } as unknown as NodePorts
   const fail = () => assert.fail()
   const driver = new ChainDriver({
+    isRestored: false,
     ticker: { isResting: false, hurry: () => {} },
     settings: defaultChainSettings,
     ports,

@@ -29,6 +29,7 @@ export type OnResult = (result: ProduceResult) => void
 
 export interface ChainDriverOptions {
   readonly settings: ChainSettings
+  readonly isRestored: boolean
   readonly ports: NodePorts
   /** For the replication throttles. */
   readonly metadata: () => Metadata
@@ -82,13 +83,13 @@ export class ChainDriver {
 
   begin(self: Peer, restored: readonly RestoredSegment[], mayHaveLost: boolean): void {
     invariant(this.#chain === null, 'a boot is registered once')
-    const { settings, ports, metadata } = this.#options
+    const { settings, ports, metadata, isRestored } = this.#options
     const parts = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
     this.#throttles = {
       leader: new CopyThrottle({ ...parts, side: 'leader' }),
       follower: new CopyThrottle({ ...parts, side: 'follower' }),
     }
-    this.#chain = createChain({ self, settings, restored, mayHaveLost, wallMs: ports.clock.nowMs() })
+    this.#chain = createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs: ports.clock.nowMs() })
     this.#observer?.onChainStart(restored)
   }
 

@@ -130,6 +130,7 @@ export class Node implements NodeView {
     this.#reads = new CatchUp(this, this.#raft)
     this.#chain = new ChainDriver({
       settings: settings.chain,
+      isRestored: start.isRestored === true,
       ticker: this.#ticker,
       ports,
       metadata: () => this.metadata,

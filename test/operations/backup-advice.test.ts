@@ -109,9 +109,6 @@ it('a newer backup that starts late names what is missing; if it starts in time,
     first.stderr,
     /after the earliest backup .* may be missing, .* start all nodes within 10 s of each other/,
   )
-  const values = await healthyValues(first)
+  assert.deepEqual(await healthyValues(first), ['in all backups', 'in the newest'])
   assert.match(await cliAt(first).text(['topic', 'list']), /lately/)
-  // The recovery of a partition waits only briefly for its last replica, which a busy machine can miss.
-  if (values.length === 1) await first.logs(missing, waitMs)
-  assert.deepEqual(values, ['in all backups', 'in the newest'].slice(0, Math.max(values.length, 1)))
 })

@@ -102,8 +102,8 @@ export class ScriptWorld {
     }
   }
 
-  #boot(self: Peer, store: MemoryStore, mayHaveLost: boolean): Chain {
-    return createChain({ self, settings: this.settings, restored: store.restored(), mayHaveLost })
+  #boot(self: Peer, store: MemoryStore, mayHaveLost: boolean, isRestored = false): Chain {
+    return createChain({ self, settings: this.settings, restored: store.restored(), mayHaveLost, isRestored })
   }
 
   crash(id: number): void {
@@ -115,7 +115,7 @@ export class ScriptWorld {
   /**
    * `isWiped`: another disk. `standing`: what the node believes of what its disk kept. `isResumed`: it registers to go on in what
    * it has the only copy of. `isCold`: and what it holds is on its disk only. `isUnsynced`: after a power loss, of which its disk cannot
-   * say what it took. `isEarly`: it has not applied any record yet.
+   * say what it took. `isEarly`: it has not applied any record yet. `isRestored`: its disk is a backup.
    */
   restart(
     id: number,
@@ -126,6 +126,7 @@ export class ScriptWorld {
       readonly isCold?: boolean
       readonly isUnsynced?: boolean
       readonly isEarly?: boolean
+      readonly isRestored?: boolean
     },
   ): void {
     const node = this.node(id)
@@ -133,7 +134,7 @@ export class ScriptWorld {
     node.peer = { nodeId, diskId: (options.isWiped ? `${diskId}'` : diskId) as DiskId, incarnation: incarnation + 1 }
     node.store = options.isWiped ? new MemoryStore() : node.store.crashed(options)
     const mayHaveLost = options.standing === 'dirty' || options.isUnsynced === true
-    node.chain = this.#boot(node.peer, node.store, mayHaveLost)
+    node.chain = this.#boot(node.peer, node.store, mayHaveLost, options.isRestored)
     node.version = 0
     if (options.isResumed === true) this.#resume(node.peer)
     if (options.isCold === true) for (const { segment } of node.store.restored()) node.store.cool(segment)

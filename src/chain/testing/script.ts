@@ -224,7 +224,7 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
   crash: (world, words) => {
     for (const id of words.nodes(world)) world.crash(id)
   },
-  /** restart 1, restart 1 dirty, restart 1 damaged, restart 1 wiped; restart 1 resumes cold; restart 1 unsynced early */
+  /** restart 1, restart 1 dirty, restart 1 damaged, restart 1 wiped; restart 1 resumes cold; restart 1 unsynced early; restart 1 restored */
   restart: (world, words) => {
     const standing = words.has('dirty') ? 'dirty' : words.has('damaged') ? 'damaged' : 'clean'
     const how = {
@@ -234,6 +234,7 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
       isCold: words.has('cold'),
       isUnsynced: words.has('unsynced'),
       isEarly: words.has('early'),
+      isRestored: words.has('restored'),
     } as const
     for (const id of words.nodes(world)) world.restart(id, how)
   },
