@@ -65,6 +65,9 @@ const impurities: Readonly<Record<string, RegExp>> = {
   'writes to the terminal; return data or call back': /(?<![\w.#])console\./g,
 }
 
+/** Other customary ways to mark test support. */
+const supportNames = /[./](?:test-\w+|fakes|mocks|fixtures)[./]/
+
 /** A file longer than this has more than one subject. */
 const linesMax = 700
 
@@ -86,10 +89,16 @@ interface Manifest {
 
 const sources = sourcesIn('src')
 const tests = [...sourcesIn('test'), ...sourcesIn('bench')]
-const shipped = sources.filter(({ path }) => !isTest(path))
+/** The simulators are held to the rules of the product, and so are their fakes. */
+const shipped = sources.filter(({ path }) => !isTest(path) || isSimulatorFake(path))
 
 function isTest(path: string): boolean {
-  return /\.test(?:-kit)?\.ts$/.test(path) || path.includes('/testing/')
+  return path.endsWith('.test.ts') || path.includes('/testing/')
+}
+
+/** The simulated clock, disk and object store, which the simulators share with unit tests. */
+function isSimulatorFake(path: string): boolean {
+  return dirname(path) === 'src/sim/testing' && !path.endsWith('.test.ts')
 }
 
 /** The module of a path under src/, null for what is in none. */
@@ -140,9 +149,26 @@ describe('the code base', () => {
   it('ships nothing that is for tests', () => {
     const findings = eachImport(shipped, (source, entry) => {
       const target = targetOf(source, entry)
-      return target !== null && isTest(target) ? `imports ${target}` : null
+      if (target === null || (moduleOf(source.path) === 'sim' && isSimulatorFake(target))) return null
+      return isTest(target) ? `imports ${target}` : null
     })
     assertNone('Only tests import what is for tests:', findings)
+  })
+
+  it('keeps test support in testing/ folders', () => {
+    const targetsOf = (from: readonly Source[]) =>
+      new Set(from.flatMap(source => source.imports.map(entry => targetOf(source, entry))))
+    const usedByProduct = targetsOf(shipped)
+    const usedByTests = targetsOf([...sources.filter(({ path }) => isTest(path)), ...tests])
+    const misplaced = sources.filter(({ path, imports }) => {
+      if (isTest(path) || entryPoints.has(path)) return false
+      const isOnlyForTests = usedByTests.has(path) && !usedByProduct.has(path)
+      return isOnlyForTests || supportNames.test(path) || imports.some(({ specifier }) => specifier === 'node:test')
+    })
+    assertNone(
+      'Under src/, a file that serves only tests is a *.test.ts file or is in a testing/ folder:',
+      misplaced.map(({ path }) => path),
+    )
   })
 
   it('builds a broker in one place', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import { nextTurn } from '../platform/real-time.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
 import type { Job } from './job.ts'
 import { type QueueOptions, queueOpener } from './queue.ts'
 import type {

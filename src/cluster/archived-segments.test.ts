@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { type ArchivedRange, isReleased, type PartitionId, type Segment } from '../chain/segment.ts'
-import { id, TestCluster } from './cluster.test-kit.ts'
 import { archives, type Command, encodeCommand, newestFeatureLevel } from './commands.ts'
 import { placeNext } from './control/placement.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { id, TestCluster } from './testing/cluster.ts'
 
 /** Three nodes, a topic, and three sealed segments of ten records. */
 class Archive extends TestCluster {

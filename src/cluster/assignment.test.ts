@@ -3,15 +3,15 @@ import { beforeEach, describe, it } from 'node:test'
 import type { NodeId, Offset } from '../base/ids.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
 import { moveOf, replicasOf } from './assignment.ts'
-import { id, node, TestCluster } from './cluster.test-kit.ts'
 import { decodeCommand, encodeCommand, levelOf, newestFeatureLevel } from './commands.ts'
 import { type Controller, control, createController, defaultControllerSettings } from './control/controller.ts'
 import { createGrantor, defaultLivenessSettings, type Grantor, grantorStep } from './control/liveness.ts'
 import { placeNext, placeTopic } from './control/placement.ts'
 import type { Order } from './control/round.ts'
 import type { Topic } from './metadata.ts'
-import { unassignedChecksum, unassignedState } from './one-node.test-kit.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { id, node, TestCluster } from './testing/cluster.ts'
+import { unassignedChecksum, unassignedState } from './testing/one-node.ts'
 
 let cluster: TestCluster
 let partition: PartitionId

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { isGivenUp, isReleased, type PartitionId, type Segment } from '../chain/segment.ts'
-import { disk, id, node, TestCluster } from './cluster.test-kit.ts'
 import { elastic } from './commands.ts'
 import { placeNext } from './control/placement.ts'
 import { disksLostInRecoveries, hasLeft } from './departures.ts'
 import { holdingsOf } from './holdings.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { disk, id, node, TestCluster } from './testing/cluster.ts'
 
 let requests = 0x900000
 

@@ -15,8 +15,8 @@ import { type Command, fromChain, namedCopies, newestFeatureLevel } from './comm
 import { control, createController, defaultControllerSettings } from './control/controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './control/liveness.ts'
 import { placeNext } from './control/placement.ts'
-import { oneNodeFile } from './one-node.test-kit.ts'
 import { decodeMetadata, fromFile, metadataFile } from './snapshot.ts'
+import { oneNodeFile } from './testing/one-node.ts'
 
 const orders = '000000000000000000000000000000aa' as TopicId
 const partition: PartitionId = { topicId: orders, index: 0 }

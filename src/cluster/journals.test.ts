@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import { id, TestCluster } from './cluster.test-kit.ts'
 import { type Command, diskless } from './commands.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { id, TestCluster } from './testing/cluster.ts'
 
 /** One node with two stored partitions. The first has a sealed segment of ten records. */
 function withJournal() {

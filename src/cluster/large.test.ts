@@ -4,11 +4,11 @@ import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import type { Partition } from '../chain/segment.ts'
 import type { Steps } from '../io/steps.ts'
-import { id, node } from './cluster.test-kit.ts'
-import { largeCluster } from './large.test-kit.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
 import { groupsOf } from './segment-groups.ts'
 import { decodeMetadata, decodeTopicsInSteps, encodeMetadata, encodeMetadataInSteps } from './snapshot.ts'
+import { id, node } from './testing/cluster.ts'
+import { largeCluster } from './testing/large.ts'
 
 const topicId = id(1)
 

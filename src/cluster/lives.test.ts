@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { PartitionId } from '../chain/segment.ts'
-import { id, TestCluster } from './cluster.test-kit.ts'
 import { newestFeatureLevel } from './commands.ts'
 import { lifeFrom } from './lives.ts'
 import type { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { id, TestCluster } from './testing/cluster.ts'
 
 const dayMs = 86_400_000
 const nowMs = Date.UTC(2026, 5, 1)

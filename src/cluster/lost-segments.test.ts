@@ -4,9 +4,9 @@ import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { isGivenUp, type PartitionId, type Segment } from '../chain/segment.ts'
 import { isLost } from './chain-changes.ts'
-import { id, node, TestCluster } from './cluster.test-kit.ts'
 import { type Command, repairs } from './commands.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { id, node, TestCluster } from './testing/cluster.ts'
 
 /** Three segments of ten records; node 3 lacks the second. */
 class Chain extends TestCluster {

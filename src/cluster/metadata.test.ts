@@ -6,11 +6,11 @@ import fc from '../base/testing/fast-check.ts'
 import { ackQuorumOf, type Partition, type Placement, type ReplicationConfig } from '../chain/segment.ts'
 import { bytes, int8, int16, message, tagged, uuid } from '../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
-import { anyCommand, anyStep, commandFor, prelude } from './arbitraries.test-kit.ts'
 import { type Command, type CommandOf, encodeCommand, newestFeatureLevel } from './commands.ts'
 import { Metadata, rememberedOutcomesMax } from './metadata.ts'
 import type { Outcome } from './outcome.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { anyCommand, anyStep, commandFor, prelude } from './testing/arbitraries.ts'
 
 const id = (number: number) => number.toString(16).padStart(32, '0') as TopicId
 const disk = (number: number) => id(number) as string as DiskId

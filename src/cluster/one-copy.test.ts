@@ -4,8 +4,8 @@ import type { NodeId, SegmentId, TopicId } from '../base/ids.ts'
 import { decodeWhole } from '../log/whole-file.ts'
 import { decodeCommand } from './commands.ts'
 import { Metadata } from './metadata.ts'
-import { oneNodeCommands, oneNodeCommandsInFile, oneNodeFile } from './one-node.test-kit.ts'
 import { decodeMetadata, encodeMetadata, fromFile, metadataFile } from './snapshot.ts'
+import { oneNodeCommands, oneNodeCommandsInFile, oneNodeFile } from './testing/one-node.ts'
 
 const orders = '000000000000000000000000000000aa' as TopicId
 const commands = oneNodeCommands.map(text => Buffer.from(text, 'base64'))

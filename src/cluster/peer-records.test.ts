@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { disk, id, node, TestCluster } from './cluster.test-kit.ts'
 import { elastic } from './commands.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
+import { disk, id, node, TestCluster } from './testing/cluster.ts'
 
 function clusterOfTwo() {
   const cluster = new TestCluster().withNodes('', '')

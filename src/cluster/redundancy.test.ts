@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import { node, TestCluster } from './cluster.test-kit.ts'
 import { archives } from './commands.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
+import { node, TestCluster } from './testing/cluster.ts'
 
 /** A topic on nodes 1, 2 and 3, whatever others there are; segments are sealed at time 0, with 100 bytes. */
 class Chain extends TestCluster {

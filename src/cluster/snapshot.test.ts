@@ -5,10 +5,10 @@ import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
 import type { Membership } from '../raft/membership.ts'
 import { decodeRecord, encodeRecord } from '../wire/on-disk.ts'
-import { anyStep, commandFor, prelude } from './arbitraries.test-kit.ts'
 import { type Command, encodeCommand, newestFeatureLevel } from './commands.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata, fromFile, metadataFile, startsIn, toFile } from './snapshot.ts'
+import { anyStep, commandFor, prelude } from './testing/arbitraries.ts'
 
 const id = (number: number) => number.toString(16).padStart(32, '0') as TopicId
 

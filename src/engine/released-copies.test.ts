@@ -6,7 +6,7 @@ import { mortalClock, startNode, type TestNode } from '../broker/testing/engine-
 import { batchOf } from '../broker/testing/test-broker.ts'
 import { isArchived, isReleased, type Partition, type Segment } from '../chain/segment.ts'
 import { folderOfPartition } from '../log/paths.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import { readBatchHeaderOfRope } from '../wire/record-batch.ts'
 
 const configs = new Map([['file.delete.delay.ms', '0']])

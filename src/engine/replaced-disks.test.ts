@@ -9,9 +9,9 @@ import type { PeerMessage } from '../node/peer-messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { recoverClusterApi } from './api/recovery-requests.ts'
 import { whyNotCaughtUp } from './health/cluster-view.ts'
-import { OperatedCluster } from './health.test-kit.ts'
 import { noNextRecord } from './partition/next-record-time.ts'
 import type { Partition } from './partition/partition.ts'
+import { OperatedCluster } from './testing/health.ts'
 
 const codesOf = (findings: readonly { readonly code: string }[]) => findings.map(({ code }) => code)
 

@@ -7,7 +7,7 @@ import { errorIn } from '../broker/testing/test-broker.ts'
 import { elastic, offsetsTopicName, shrinking, transactionTopicName } from '../cluster/commands.ts'
 import { brokerConfigs } from '../config/configs.ts'
 import { apis } from '../wire/api-keys.ts'
-import { OperatedCluster } from './health.test-kit.ts'
+import { OperatedCluster } from './testing/health.ts'
 
 async function withInternalTopics(count: number, set: Record<string, string> = {}) {
   const world = await OperatedCluster.start(count, set)

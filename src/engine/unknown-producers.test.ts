@@ -22,12 +22,12 @@ import { parsePartitionKey } from '../objects/keys.ts'
 import { clustersIn } from '../objects/metadata-folder.ts'
 import { type ObjectPart, objectDirectory, readFooter } from '../objects/object-format.ts'
 import { restoreDisk } from '../objects/restore/restoring.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import { encodeRecord } from '../wire/on-disk.ts'
 import { readBatchHeaderOfRope, writeInt64 } from '../wire/record-batch.ts'
 import type { Engine } from './engine.ts'
 import type { Partition } from './partition/partition.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './tiering/tiering.test-kit.ts'
+import { type ArchivedNode, MemoryStore, startArchived } from './tiering/testing/tiering.ts'
 
 const unknown = { producers: [], aborted: [], producersAtBase: null, knowsProducers: false }
 const localOnly = { topic: { 'remote.storage.enable': 'false' } }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
-import { ManualClock } from '../sim/fakes/clock.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
 import { BackgroundTurns } from './background-pace.ts'
 
 const workMs = 2

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { TopicId } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
-import { FileSystem } from '../sim/fakes/file-system.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
+import { FileSystem } from '../sim/testing/file-system.ts'
 import { decodeRecord, encodeRecord } from '../wire/on-disk.ts'
 import {
   type CheckpointTable,

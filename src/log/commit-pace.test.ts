@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ropeOf } from '../base/rope.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
 import { commitPaceSettings } from './commit-pace.ts'
-import { freshJournal } from './journal.test-kit.ts'
 import type { JournalEntry } from './journal.ts'
 import { entryKinds } from './journal-format.ts'
+import { freshJournal } from './testing/journal.ts'
 
 const intervalMs = 4
 const syncMs = 0.5

@@ -4,10 +4,10 @@ import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { readBatchHeader, stampBatch } from '../wire/record-batch.ts'
 import { copyRows } from './checkpoint-note.ts'
-import { Copies, producer } from './copies.test-kit.ts'
-import { rest, until } from './journal.test-kit.ts'
-import { smallStore, TestPartition, testBatch } from './log.test-kit.ts'
 import type { SegmentCopy } from './segment-copy.ts'
+import { Copies, producer } from './testing/copies.ts'
+import { rest, until } from './testing/journal.ts'
+import { smallStore, TestPartition, testBatch } from './testing/log.ts'
 
 describe('copies of replicated segments', () => {
   it('keep their order where it becomes known late that groups commit there', async () => {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import fc from '../base/testing/fast-check.ts'
-import { type Fault, MemoryDisk, type Operation } from '../sim/fakes/disk.ts'
+import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { Descriptors } from './descriptors.ts'
-import { Gate, rest, turn, until } from './journal.test-kit.ts'
 import { ReadWindow } from './read-window.ts'
+import { Gate, rest, turn, until } from './testing/journal.ts'
 
 const readByte = (descriptors: Descriptors, path: string) =>
   descriptors.use(path, 'read', async file => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import { systemError } from '../sim/fakes/file-system.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
+import { systemError } from '../sim/testing/file-system.ts'
 import { pieceBytes } from './background-pace.ts'
 import { Flusher } from './flusher.ts'
-import { rest } from './journal.test-kit.ts'
 import type { PartitionFlush } from './partition-flush.ts'
+import { rest } from './testing/journal.ts'
 
 /** A partition as the flusher sees it. */
 class FakeLog {

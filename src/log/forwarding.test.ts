@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
-import { FileSystem } from '../sim/fakes/file-system.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
+import { FileSystem } from '../sim/testing/file-system.ts'
 import { loadCheckpointTable } from './checkpoint.ts'
-import { Copies } from './copies.test-kit.ts'
 import { Forwarding } from './forwarding.ts'
-import { readJournal, rest, TestEntry, until } from './journal.test-kit.ts'
 import type { JournalFile } from './journal-files.ts'
 import { entryKinds } from './journal-format.ts'
-import { Chain, type OpenStore, openStore, smallStore, storedAt, TestPartition, testBatch } from './log.test-kit.ts'
 import type { SegmentCopy } from './segment-copy.ts'
+import { Copies } from './testing/copies.ts'
+import { readJournal, rest, TestEntry, until } from './testing/journal.ts'
+import { Chain, type OpenStore, openStore, smallStore, storedAt, TestPartition, testBatch } from './testing/log.ts'
 
 const { journal } = smallStore
 const files = (bytes: number) => Math.ceil(bytes / journal.fileBytes)

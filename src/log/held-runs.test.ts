@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
-import { Copies } from './copies.test-kit.ts'
-import { rest } from './journal.test-kit.ts'
-import { testBatch } from './log.test-kit.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import type { LogStoreSettings } from './log-store.ts'
 import type { SegmentCopy } from './segment-copy.ts'
 import type { StraightSettings } from './straight-runs.ts'
+import { Copies } from './testing/copies.ts'
+import { rest } from './testing/journal.ts'
+import { testBatch } from './testing/log.ts'
 
 describe('a large run of a copy of which something may yet be cut off', () => {
   const straight: StraightSettings = { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 0, inCluster: true }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import type { Operation } from '../sim/fakes/disk.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
+import type { Operation } from '../sim/testing/disk.ts'
 import { pieceBytes } from './background-pace.ts'
-import { batchOfBytes, freshJournal, rest, TestEntry, until } from './journal.test-kit.ts'
+import { batchOfBytes, freshJournal, rest, TestEntry, until } from './testing/journal.ts'
 
 const workMs = 2
 const firstFileBytes = 8192

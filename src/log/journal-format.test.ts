@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import { batchOfBytes } from './journal.test-kit.ts'
 import {
   decodeEntryHeader,
   decodeFileHeader,
@@ -19,6 +18,7 @@ import {
   sectorBytes,
   toSector,
 } from './journal-format.ts'
+import { batchOfBytes } from './testing/journal.ts'
 
 const plain = { noNullPrototype: true }
 const count = fc.maxSafeNat()

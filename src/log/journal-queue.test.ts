@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { countHeld } from '../base/testing/garbage.ts'
-import { TestEntry } from './journal.test-kit.ts'
 import { type EntryKind, entryKinds } from './journal-format.ts'
 import { JournalQueue, ranks } from './journal-queue.ts'
+import { TestEntry } from './testing/journal.ts'
 
 it('the queue of the journal does not hold what was taken, while others wait in it', async () => {
   const queue = new JournalQueue()

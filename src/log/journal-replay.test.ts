@@ -2,21 +2,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
-import { FileSystem } from '../sim/fakes/file-system.ts'
-import {
-  batchOfBytes,
-  freshJournal,
-  identity,
-  type OpenedJournal,
-  openJournal,
-  type Replayed,
-  readJournal,
-  rest,
-  smallJournal,
-  TestEntry,
-  until,
-} from './journal.test-kit.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
+import { FileSystem } from '../sim/testing/file-system.ts'
 import {
   decodeFileHeader,
   decodeGroupHeader,
@@ -31,6 +18,19 @@ import {
   unusedFileSeq,
 } from './journal-format.ts'
 import { findJournalFiles } from './journal-replay.ts'
+import {
+  batchOfBytes,
+  freshJournal,
+  identity,
+  type OpenedJournal,
+  openJournal,
+  type Replayed,
+  readJournal,
+  rest,
+  smallJournal,
+  TestEntry,
+  until,
+} from './testing/journal.ts'
 
 const firstFile = 'journal/000001.journal'
 const longestBody = smallJournal.fileBytes - sectorBytes - groupHeaderBytes - entryHeaderBytes

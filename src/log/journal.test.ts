@@ -1,9 +1,21 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from '../base/testing/fast-check.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import { type Fault, MemoryDisk, type Operation } from '../sim/fakes/disk.ts'
-import { FileSystem } from '../sim/fakes/file-system.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
+import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
+import { FileSystem } from '../sim/testing/file-system.ts'
+import {
+  decodeFileHeader,
+  decodeGroupHeader,
+  entryHeaderBytes,
+  entryKinds,
+  type FileHeader,
+  type GroupHeader,
+  groupHeaderBytes,
+  sectorBytes,
+  toSector,
+  unusedFileSeq,
+} from './journal-format.ts'
 import {
   batchOfBytes,
   bodyText,
@@ -18,19 +30,7 @@ import {
   smallJournal,
   TestEntry,
   until,
-} from './journal.test-kit.ts'
-import {
-  decodeFileHeader,
-  decodeGroupHeader,
-  entryHeaderBytes,
-  entryKinds,
-  type FileHeader,
-  type GroupHeader,
-  groupHeaderBytes,
-  sectorBytes,
-  toSector,
-  unusedFileSeq,
-} from './journal-format.ts'
+} from './testing/journal.ts'
 
 /** The longest body of the only entry of a group that fills what a file has behind its header. */
 const longestBody = smallJournal.fileBytes - sectorBytes - groupHeaderBytes - entryHeaderBytes

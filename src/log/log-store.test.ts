@@ -2,10 +2,11 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { TidelogError } from '../base/errors.ts'
 import { Prng } from '../base/prng.ts'
-import { type Fault, MemoryDisk, type Operation } from '../sim/fakes/disk.ts'
-import { systemError } from '../sim/fakes/file-system.ts'
+import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
+import { systemError } from '../sim/testing/file-system.ts'
 import { loadCheckpointTable } from './checkpoint.ts'
-import { rest, until } from './journal.test-kit.ts'
+import type { LogStoreSettings } from './log-store.ts'
+import { rest, until } from './testing/journal.ts'
 import {
   Chain,
   type OpenStore,
@@ -15,8 +16,7 @@ import {
   type TestBatch,
   TestPartition,
   testBatch,
-} from './log.test-kit.ts'
-import type { LogStoreSettings } from './log-store.ts'
+} from './testing/log.ts'
 
 const settings: LogStoreSettings = {
   ...smallStore,

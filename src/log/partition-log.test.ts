@@ -3,14 +3,14 @@ import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { flattenRope } from '../base/rope.ts'
 import { countHeld } from '../base/testing/garbage.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
 import { BackgroundPace, pieceBytes } from './background-pace.ts'
 import { batchesSince } from './batch-lookup.ts'
-import { Gate, rest, turn, until } from './journal.test-kit.ts'
-import { Chain, smallStore, storedAt, TestPartition, testBatch } from './log.test-kit.ts'
 import { removePartitionFolder } from './partition-files.ts'
+import { Gate, rest, turn, until } from './testing/journal.ts'
+import { Chain, smallStore, storedAt, TestPartition, testBatch } from './testing/log.ts'
 
 describe('an append', () => {
   it('gets the next offsets, is stamped with them and the epoch, and is read back byte for byte', async () => {

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { flattenRope } from '../base/rope.ts'
-import type { ManualClock } from '../sim/fakes/clock.ts'
-import type { Fault, Operation } from '../sim/fakes/disk.ts'
-import { Gate, rest, until } from './journal.test-kit.ts'
-import { storedAt, type TestBatch, TestPartition, testBatch } from './log.test-kit.ts'
+import type { ManualClock } from '../sim/testing/clock.ts'
+import type { Fault, Operation } from '../sim/testing/disk.ts'
 import { keepMs } from './read-ahead.ts'
 import type { SegmentCopy } from './segment-copy.ts'
+import { Gate, rest, until } from './testing/journal.ts'
+import { storedAt, type TestBatch, TestPartition, testBatch } from './testing/log.ts'
 
 const drafts = Array.from({ length: 40 }, (_, i) => testBatch({ records: 1, fill: 500, text: `${10 + i}` }))
 const batchBytes = (drafts[0] as TestBatch).bytes.length

@@ -3,14 +3,14 @@ import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import { flattenRope, type Rope } from '../base/rope.ts'
-import type { Fault, Operation } from '../sim/fakes/disk.ts'
+import type { Fault, Operation } from '../sim/testing/disk.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { type BatchHeader, readBatchHeader } from '../wire/record-batch.ts'
 import { RecordsInFile } from '../wire/records-in-file.ts'
 import { batchesSince } from './batch-lookup.ts'
-import { Gate, until } from './journal.test-kit.ts'
-import { storedAt, type TestBatch, TestPartition, testBatch } from './log.test-kit.ts'
 import { endOf } from './read.ts'
+import { Gate, until } from './testing/journal.ts'
+import { storedAt, type TestBatch, TestPartition, testBatch } from './testing/log.ts'
 
 /** A partition whose segment is in its file only: open, or sealed. */
 async function onDisk(drafts: readonly TestBatch[], isSealed: boolean): Promise<TestPartition> {

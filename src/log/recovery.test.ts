@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
-import { type Fault, MemoryDisk, type Operation } from '../sim/fakes/disk.ts'
+import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { saveCheckpointTable } from './checkpoint.ts'
 import { checkpointRows } from './checkpoint-note.ts'
-import { turn, until } from './journal.test-kit.ts'
+import { turn, until } from './testing/journal.ts'
 import {
   Chain,
   type NodeOptions,
@@ -14,7 +14,7 @@ import {
   type TestBatch,
   TestPartition,
   testBatch,
-} from './log.test-kit.ts'
+} from './testing/log.ts'
 
 /** What was acknowledged, and what the producers would do next. */
 class Ledger {

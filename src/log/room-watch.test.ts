@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemCode } from '../base/errors.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
-import { FileSystem } from '../sim/fakes/file-system.ts'
-import { rest } from './journal.test-kit.ts'
+import { ManualClock } from '../sim/testing/clock.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
+import { FileSystem } from '../sim/testing/file-system.ts'
 import { RoomWatch } from './room-watch.ts'
+import { rest } from './testing/journal.ts'
 
 const gib = 2 ** 30
 

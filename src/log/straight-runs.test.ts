@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
-import { type Fault, MemoryDisk, type Operation } from '../sim/fakes/disk.ts'
-import { Gate, rest, until } from './journal.test-kit.ts'
+import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { sectorBytes } from './journal-format.ts'
+import { Gate, rest, until } from './testing/journal.ts'
 import {
   Chain,
   type NodeOptions,
@@ -12,7 +12,7 @@ import {
   type TestBatch,
   TestPartition,
   testBatch,
-} from './log.test-kit.ts'
+} from './testing/log.ts'
 
 const straight: NodeOptions = { settings: { straight: { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 0 } } }
 const large = (text = 'large ') => testBatch({ fill: 400, text })

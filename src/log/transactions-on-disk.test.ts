@@ -4,7 +4,7 @@ import { Prng } from '../base/prng.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { buildMarker } from '../wire/control-batch.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
-import { type TestBatch, TestPartition } from './log.test-kit.ts'
+import { type TestBatch, TestPartition } from './testing/log.ts'
 
 const batchOf = (bytes: Buffer): TestBatch => ({ header: readBatchHeader(bytes), bytes })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { openStore, smallStore } from '../log/log.test-kit.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
+import { openStore, smallStore } from '../log/testing/log.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import { NodeDisk } from './node-disk.ts'
 
 it('a disk is told to be full when it has no room, and not because a file cannot be opened', async () => {

@@ -3,14 +3,14 @@ import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import { cutIntoChunks } from '../wire/arbitraries.test-kit.ts'
 import { FrameReader } from '../wire/frame.ts'
 import { peerVersions } from '../wire/kinds.ts'
 import { peerFrameBytesMin, type ReceivedFrame, readPeerFrame } from '../wire/peer.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
+import { cutIntoChunks } from '../wire/testing/arbitraries.ts'
 import { decodePeerMessage, encodePeerMessage, peerMessageCodes } from './peer-codec.ts'
-import { anyPeerMessage } from './peer-messages.test-kit.ts'
 import type { PeerMessage } from './peer-messages.ts'
+import { anyPeerMessage } from './testing/peer-messages.ts'
 
 const version = peerVersions[1]
 const seed = 2026

@@ -4,7 +4,7 @@ import type { NodeId } from '../base/ids.ts'
 import type { ObjectPage, ObjectStore } from '../io/object-store.ts'
 import { metadataCopyKey } from './keys.ts'
 import { clustersIn, listMetadata } from './metadata-folder.ts'
-import { clusterId, MemoryStore } from './stored-cluster.test-kit.ts'
+import { clusterId, MemoryStore } from './testing/stored-cluster.ts'
 
 const keyOf = (applied: number) =>
   metadataCopyKey(clusterId, { era: 0, applied, nodeId: 1 as NodeId, incarnation: 1, number: applied })

@@ -5,7 +5,7 @@ import type { Offset } from '../base/ids.ts'
 import { flattenRope, ropeOf, sliceRope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import type { ArchiveRead } from './object-reader.ts'
-import { type ArchivedLog, archivedLog, keyOf, partition, readOn } from './objects.test-kit.ts'
+import { type ArchivedLog, archivedLog, keyOf, partition, readOn } from './testing/objects.ts'
 
 const mib = 1 << 20
 

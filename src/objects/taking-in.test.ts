@@ -4,9 +4,9 @@ import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../cluster/snapshot.ts'
 import { loadWhole } from '../log/whole-file.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import { restoreDisk } from './restore/restoring.ts'
-import { clusterId, StoredCluster } from './stored-cluster.test-kit.ts'
+import { clusterId, StoredCluster } from './testing/stored-cluster.ts'
 
 async function restored(lost: StoredCluster) {
   const warnings: string[] = []

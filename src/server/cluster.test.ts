@@ -6,9 +6,9 @@ import type { NodeId } from '../base/ids.ts'
 import { loadIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
-import { MemoryDisk } from '../sim/fakes/disk.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
 import { type ClusterPlace, enterCluster } from './cluster.ts'
-import { TestCluster } from './peers/peers.test-kit.ts'
+import { TestCluster } from './peers/testing/peers.ts'
 
 describe('a node on its way into a cluster', () => {
   let cluster: TestCluster

@@ -9,13 +9,13 @@ import { Prng } from '../base/prng.ts'
 import { flattenRope, type Rope, ropeFrom, ropeOf, sliceRope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import { type Api, apiList, apis } from './api-keys.ts'
-import { cutIntoChunks, draftsOf } from './arbitraries.test-kit.ts'
 import { readBody } from './compile.ts'
 import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from './exchange.ts'
 import { frameLengthBytes } from './frame.ts'
 import { array, message, string, struct, versionsOf } from './messages/schema.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { WireReader } from './reader.ts'
+import { cutIntoChunks, draftsOf } from './testing/arbitraries.ts'
 
 const mutantsOfAllRequests = 100_000
 const mutantsOfAllResponses = 20_000

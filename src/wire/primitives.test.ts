@@ -5,9 +5,9 @@ import type { TopicId } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { flattenRope, type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import { cutIntoChunks } from './arbitraries.test-kit.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { WireReader } from './reader.ts'
+import { cutIntoChunks } from './testing/arbitraries.ts'
 import { uvarintBytes, WireWriter } from './writer.ts'
 
 function hex(text: string): Buffer {

@@ -5,7 +5,6 @@ import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import { flattenRope, type Rope, ropeFrom, ropeOf, sliceRope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import { cutIntoChunks } from './arbitraries.test-kit.ts'
 import { buildBatch, type RecordDraft } from './build-batch.ts'
 import { ProtocolError } from './protocol-error.ts'
 import {
@@ -20,6 +19,7 @@ import {
   writeInt64,
 } from './record-batch.ts'
 import { checkRecords, readRecords, walkRecords } from './records.ts'
+import { cutIntoChunks } from './testing/arbitraries.ts'
 
 function parts(batch: Rope): { header: BatchHeader; records: Rope } {
   const header = readBatchHeaderOfRope(batch)

@@ -9,10 +9,10 @@ import { describe, test } from 'node:test'
 import { flattenRope, type Rope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import { apiList } from './api-keys.ts'
-import { draftsOf, expectedBody } from './arbitraries.test-kit.ts'
 import { writeBody } from './compile.ts'
 import { kafkaErrors } from './kafka-errors.ts'
 import { type Field, hasField, type Message, type StructNode, type TypeNode, versionsOf } from './messages/schema.ts'
+import { draftsOf, expectedBody } from './testing/arbitraries.ts'
 import { WireWriter } from './writer.ts'
 
 const reference = new URL('../../../shared/reference/kafka-messages/', import.meta.url)

@@ -4,10 +4,10 @@ import { describe, test } from 'node:test'
 import { flattenRope, type Rope, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import { apiList } from './api-keys.ts'
-import { cutIntoChunks, draftsOf, expectedBody } from './arbitraries.test-kit.ts'
 import { readBody, writeBody } from './compile.ts'
 import { type Message, versionsOf } from './messages/schema.ts'
 import { WireReader } from './reader.ts'
+import { cutIntoChunks, draftsOf, expectedBody } from './testing/arbitraries.ts'
 import { WireWriter } from './writer.ts'
 
 const runs = 40

@@ -6,10 +6,10 @@ import { Prng } from '../base/prng.ts'
 import { type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import { compress } from '../platform/compute/compress.ts'
-import { cutIntoChunks } from './arbitraries.test-kit.ts'
 import { type BatchOptions, buildBatch, type RecordDraft, sealBatch } from './build-batch.ts'
 import type { KafkaErrorName } from './kafka-errors.ts'
 import { batchCrcMatches, readBatchHeaderOfRope, writeInt64 } from './record-batch.ts'
+import { cutIntoChunks } from './testing/arbitraries.ts'
 import { type BatchRules, validateBatch } from './validate-batch.ts'
 
 const nowMs = 1_700_000_000_000

@@ -11,7 +11,7 @@ import { groupId, ok, topic } from '../../src/broker/queues/testing/queue-world.
 import { machineClock, startNode, type TestNode } from '../../src/broker/testing/engine-broker.ts'
 import { brokerConfigs } from '../../src/config/configs.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../src/engine/api/group-configs.ts'
-import { MemoryDisk } from '../../src/sim/fakes/disk.ts'
+import { MemoryDisk } from '../../src/sim/testing/disk.ts'
 
 const million = 1_000_000
 const perRequest = 2_000

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { numbered, ok } from '../../src/broker/queues/testing/queue-world.ts'
 import { EngineCluster } from '../../src/broker/testing/engine-cluster.ts'
-import { MemoryStore } from '../../src/engine/tiering/tiering.test-kit.ts'
+import { MemoryStore } from '../../src/engine/tiering/testing/tiering.ts'
 
 const set = {
   'offsets.topic.num.partitions': '1',

@@ -9,7 +9,7 @@ import { inlineCompute } from '../../src/broker/testing/inline-compute.ts'
 import type { PartitionStore } from '../../src/engine/api/storage.ts'
 import type { Compute } from '../../src/io/compute.ts'
 import { scanRecords } from '../../src/platform/compute/record-scan.ts'
-import { MemoryDisk } from '../../src/sim/fakes/disk.ts'
+import { MemoryDisk } from '../../src/sim/testing/disk.ts'
 import { buildBatch, sealBatch } from '../../src/wire/build-batch.ts'
 import { readBatchHeader, writeInt64 } from '../../src/wire/record-batch.ts'
 

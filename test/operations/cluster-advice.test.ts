@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import type { NodeId } from '../../src/base/ids.ts'
 import { readCommitted } from '../../src/broker/testing/committed-reader.ts'
 import { proposeAtLevel } from '../../src/engine/api/propose-at-level.ts'
-import { OperatedCluster } from '../../src/engine/health.test-kit.ts'
+import { OperatedCluster } from '../../src/engine/testing/health.ts'
 import {
   accept,
   append,

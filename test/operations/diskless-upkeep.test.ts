@@ -12,7 +12,7 @@ import {
   restore,
   setFlush,
   valuesOf,
-} from '../../src/sim/full/diskless/steps.ts'
+} from '../../src/sim/full/diskless/testing/steps.ts'
 
 test('a restore beside a living cluster fences it, and has all that it acknowledged', async () => {
   using ground = await Ground.start({ sharedMs: 500 })

@@ -144,7 +144,7 @@ describe('the package', () => {
     for (const needed of ['index.d.ts', 'compute-worker.js']) assert.ok(files.includes(`package/dist/${needed}`))
     for (const name of ['send-file', 'crc32c'])
       assert.ok(files.includes(`package/src/platform/native/${name}.c`), 'what is compiled where it runs')
-    const strangers = files.filter(file => /\.test\.|test-kit|\/testing\/|\/sim\/|(?<!\.d)\.ts$/.test(file))
+    const strangers = files.filter(file => /\.test\.|\/testing\/|\/sim\/|(?<!\.d)\.ts$/.test(file))
     assert.deepEqual(strangers, [])
     const manifest = JSON.parse(await mustRun({ cwd: dir.path }, 'tar', 'xzOf', tarball, 'package/package.json')) as {
       readonly dependencies: object

@@ -10,7 +10,7 @@ import type { Credentials, Environment } from '../../src/platform/store/credenti
 import { credentialsOfFile, parseProfiles } from '../../src/platform/store/credentials-file.ts'
 import { openStore } from '../../src/platform/store/open.ts'
 import { credentialsOfIdentity } from '../../src/platform/store/web-identity.ts'
-import { ManualClock } from '../../src/sim/fakes/clock.ts'
+import { ManualClock } from '../../src/sim/testing/clock.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
 import { put } from './contract.ts'
 

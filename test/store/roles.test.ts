@@ -13,7 +13,7 @@ import { containerEndpointOf, credentialsOfContainer } from '../../src/platform/
 import { credentialsIn } from '../../src/platform/store/credentials.ts'
 import { openStore } from '../../src/platform/store/open.ts'
 import { stsEndpointOf } from '../../src/platform/store/web-identity.ts'
-import { ManualClock } from '../../src/sim/fakes/clock.ts'
+import { ManualClock } from '../../src/sim/testing/clock.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { put } from './contract.ts'
 

@@ -9,7 +9,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { ropeOf } from '../../src/base/rope.ts'
 import { withSecondAttempts } from '../../src/objects/second-attempts.ts'
 import { openStore } from '../../src/platform/store/open.ts'
-import { ManualClock } from '../../src/sim/fakes/clock.ts'
+import { ManualClock } from '../../src/sim/testing/clock.ts'
 import { s3Environment } from '../support/s3-server.ts'
 import { put } from './contract.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { RecentCounts } from './recent-counts.ts'
 
 test('a rate forgets the start after three minutes, and any earlier load after fifteen', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { ProduceOrder } from './produce-order.ts'
 
 test('only the batches of a producer that does not wait for each response may wait for a commit', () => {

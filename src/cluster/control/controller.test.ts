@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
-import { id, node, TestCluster } from '../cluster.test-kit.ts'
 import { dynamicConfigs, newestFeatureLevel } from '../commands.ts'
 import { lifeFrom } from '../lives.ts'
 import type { Topic } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
+import { id, node, TestCluster } from '../testing/cluster.ts'
 import {
   type Controller,
   control,

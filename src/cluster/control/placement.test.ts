@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
 import type { Placement } from '../../chain/segment.ts'
-import { id, node, TestCluster } from '../cluster.test-kit.ts'
 import { loadOf } from '../node-load.ts'
 import { decodeMetadata, encodeMetadata } from '../snapshot.ts'
+import { id, node, TestCluster } from '../testing/cluster.ts'
 import { placeNext, placeTopic } from './placement.ts'
 
 const nodesOf = (placement: Placement | null) => placement?.replicas.map(({ nodeId }) => nodeId) ?? null

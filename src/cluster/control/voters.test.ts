@@ -3,9 +3,9 @@ import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { changed, type Membership, majorityOf } from '../../raft/membership.ts'
-import { disk, node, TestCluster } from '../cluster.test-kit.ts'
 import { elastic } from '../commands.ts'
 import type { Node } from '../metadata.ts'
+import { disk, node, TestCluster } from '../testing/cluster.ts'
 import { isSeated, nextQuorumStep, votersInTheWay } from './voters.ts'
 
 /** Node 1 founds it and leads. Every step succeeds at once. */

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
-import { openStore, topicId } from '../../log/log.test-kit.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
+import { openStore, topicId } from '../../log/testing/log.ts'
 import { replaceFile } from '../../log/whole-file.ts'
 import { StagedCopies } from '../../node/staged-copies.ts'
-import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { Compactor } from './compactor.ts'
 
 const settings = { isOn: true, idleMs: 5, mapBytesMax: 1 << 20 }

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
-import { openStore, topicId } from '../../log/log.test-kit.ts'
 import { PartitionFiles } from '../../log/partition-files.ts'
 import { folderOfPartition } from '../../log/paths.ts'
+import { openStore, topicId } from '../../log/testing/log.ts'
 import { StagedCopies } from '../../node/staged-copies.ts'
-import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { ReceivedCopies } from './replica-receiver.ts'
 
 const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OperatedCluster } from '../health.test-kit.ts'
+import { OperatedCluster } from '../testing/health.ts'
 
 test('a cluster is not healthy while a restored node has yet to report what its backup lacks', async () => {
   await using world = await OperatedCluster.start(3)

@@ -6,12 +6,12 @@ import { giveUpApi } from '../../broker/internal/give-up.ts'
 import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { isArchived } from '../../chain/segment.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
-import type { FileSystem } from '../../sim/fakes/file-system.ts'
+import type { FileSystem } from '../../sim/testing/file-system.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { buildMarker } from '../../wire/control-batch.ts'
 import { viewCurrentCluster } from '../health/cluster-view.ts'
-import { MemoryStore } from '../tiering/tiering.test-kit.ts'
+import { MemoryStore } from '../tiering/testing/tiering.ts'
 
 const scrubbing = { 'tidelog.scrub.interval.ms': '200' }
 const quiet = { 'tidelog.scrub.bytes.per.second': '0' }

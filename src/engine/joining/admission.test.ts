@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { anyNode } from '../../wire/peer-join.ts'
-import { OperatedCluster } from '../health.test-kit.ts'
+import { OperatedCluster } from '../testing/health.ts'
 import { admit } from './admission.ts'
 
 it('a joining node is not given the id that clients see on a shared listener', async () => {

@@ -3,7 +3,7 @@ import { timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { Producers } from '../../broker/testing/transactional-producers.ts'
 import { isArchived } from '../../chain/segment.ts'
 import { SealFile, writeSealFile } from '../../log/seal-file.ts'
-import { MemoryStore } from '../tiering/tiering.test-kit.ts'
+import { MemoryStore } from '../tiering/testing/tiering.ts'
 
 const unknown = { producers: [], aborted: [], producersAtBase: null, knowsProducers: false }
 

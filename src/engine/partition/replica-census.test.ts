@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Segment } from '../../chain/segment.ts'
-import { disk, node, TestCluster } from '../../cluster/cluster.test-kit.ts'
 import { sealSettlesMs } from '../../cluster/redundancy.ts'
+import { disk, node, TestCluster } from '../../cluster/testing/cluster.ts'
 import { ReplicaCensus } from './replica-census.ts'
 
 function start(ownDisk = disk(0xd3)) {

@@ -9,10 +9,10 @@ import { batchOf } from '../../broker/testing/test-broker.ts'
 import { Producers } from '../../broker/testing/transactional-producers.ts'
 import { folderOfPartition } from '../../log/paths.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
-import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { PartitionStore } from '../api/storage.ts'
-import { MemoryStore } from '../tiering/tiering.test-kit.ts'
+import { MemoryStore } from '../tiering/testing/tiering.ts'
 
 /** The topic's only partition, once all these nodes have heard of it: that of its leader at any time. */
 async function whenEverywhere(cluster: EngineCluster, nodes: readonly number[]) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Metadata } from '../../cluster/metadata.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from '../tiering/tiering.test-kit.ts'
+import { type ArchivedNode, MemoryStore, startArchived } from '../tiering/testing/tiering.ts'
 import { startsSlowly } from './metadata-at-start.ts'
 
 /** With segments enough for a long log of the metadata. */

@@ -7,7 +7,7 @@ import { isArchived } from '../../chain/segment.ts'
 import { sleep } from '../../io/clock.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { Cleaner } from './cleaner.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
 import { Uploader } from './uploader.ts'
 
 const objectsIn = (store: MemoryStore) => [...store.objects.keys()].filter(key => parsePartitionKey(key) !== null)

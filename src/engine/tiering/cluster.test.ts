@@ -9,7 +9,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
-import { MemoryStore } from './tiering.test-kit.ts'
+import { MemoryStore } from './testing/tiering.ts'
 import { Uploader } from './uploader.ts'
 
 const set = {

@@ -13,7 +13,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { Leaver } from './disablement.ts'
-import { MemoryStore } from './tiering.test-kit.ts'
+import { MemoryStore } from './testing/tiering.ts'
 
 const set = {
   'remote.log.manager.task.interval.ms': '10',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { Lifetime } from './lifetime.ts'
 
 test('a recurring task counts as failing from an unexpected error until its next success', async () => {

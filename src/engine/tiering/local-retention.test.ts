@@ -6,10 +6,10 @@ import { isArchived, isReleased, type Segment } from '../../chain/segment.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import { type ClockTrust, sleep } from '../../io/clock.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
-import type { MemoryDisk } from '../../sim/fakes/disk.ts'
+import type { MemoryDisk } from '../../sim/testing/disk.ts'
 import type { Topic } from '../api/storage.ts'
 import { Releaser } from './local-retention.ts'
-import { type ArchivedNode, type ArchivedNodeOptions, MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { type ArchivedNode, type ArchivedNodeOptions, MemoryStore, startArchived } from './testing/tiering.ts'
 import { Uploader } from './uploader.ts'
 
 const released = (chain: readonly Segment[]) => chain.filter(isReleased).length

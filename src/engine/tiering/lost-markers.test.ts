@@ -7,11 +7,11 @@ import { isArchived } from '../../chain/segment.ts'
 import type { EndedTransaction } from '../../objects/holes.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
-import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { TransactionMarker } from '../api/storage.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
 
 type Step = (node: ArchivedNode) => Promise<void>
 

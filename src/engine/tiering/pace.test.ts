@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Pace } from '../../objects/pace.ts'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { isClosed, Lifetime } from './lifetime.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))

@@ -6,10 +6,10 @@ import { ropeOf } from '../../base/rope.ts'
 import { isArchived } from '../../chain/segment.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
-import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
 
 const small = { set: { 'tidelog.store.object.bytes': '1048576' } }
 

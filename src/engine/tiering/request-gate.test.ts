@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { isClosed, Lifetime } from './lifetime.ts'
 import { type BackgroundUse, RequestGate } from './request-gate.ts'
 

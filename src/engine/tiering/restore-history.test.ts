@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
-import { MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { MemoryStore, startArchived } from './testing/tiering.ts'
 
 describe('what groups keep in records', () => {
   it('begins anew only where the store has it, and a copy of the metadata there says so', async () => {

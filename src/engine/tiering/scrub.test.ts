@@ -10,7 +10,7 @@ import { parsePartitionKey } from '../../objects/keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { Scrubber } from './scrub.ts'
-import { MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { MemoryStore, startArchived } from './testing/tiering.ts'
 
 const dayMs = 86_400_000
 const open = { isOpen: true, lookAgain: async () => true }

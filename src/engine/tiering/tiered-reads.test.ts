@@ -4,7 +4,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { isArchived } from '../../chain/segment.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
-import { type ArchivedNode, type ArchivedNodeOptions, MemoryStore, startArchived } from './tiering.test-kit.ts'
+import { type ArchivedNode, type ArchivedNodeOptions, MemoryStore, startArchived } from './testing/tiering.ts'
 
 const segments = 3
 const batches = 4

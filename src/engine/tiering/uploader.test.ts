@@ -4,8 +4,8 @@ import { TidelogError } from '../../base/errors.ts'
 import { isArchived, type Segment } from '../../chain/segment.ts'
 import { loadDirectory } from '../../objects/directory.ts'
 import { parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
-import type { MemoryDisk } from '../../sim/fakes/disk.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './tiering.test-kit.ts'
+import type { MemoryDisk } from '../../sim/testing/disk.ts'
+import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
 
 const sealed = (chain: readonly Segment[]) => chain.filter(({ end }) => end !== null)
 const allArchived = (segments: number) => (chain: readonly Segment[]) =>

@@ -9,11 +9,11 @@ import { newestFeatureLevel } from '../../cluster/commands.ts'
 import { loadIdentity, newIdentity } from '../../cluster/identity.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
 import { loadWhole } from '../../log/whole-file.ts'
-import { MemoryDisk } from '../../sim/fakes/disk.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { claimKey, metadataCopyKey, partitionObjectKey, partitionRef } from '../keys.ts'
 import { clustersIn, listMetadata } from '../metadata-folder.ts'
 import { newestEra } from '../store-ownership.ts'
-import { clusterId, Killed, type MemoryStore, StoredCluster } from '../stored-cluster.test-kit.ts'
+import { clusterId, Killed, type MemoryStore, StoredCluster } from '../testing/stored-cluster.ts'
 import { restoreDisk, takeOver } from './restoring.ts'
 
 /** [0, 10) archived and known to the copy; [10, 14) and [14, 20) uploaded later; 25 were readable. */

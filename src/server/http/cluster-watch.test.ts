@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OperatedCluster } from '../../engine/health.test-kit.ts'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { OperatedCluster } from '../../engine/testing/health.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { watchCluster } from './cluster-watch.ts'
 import { Health } from './health.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pino } from 'pino'
-import { ManualClock } from '../../sim/fakes/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
 import { LoginLog } from './authentication-log.ts'
 
 test('refused logins and connections closed beside them share one line in ten seconds, which counts both', async () => {

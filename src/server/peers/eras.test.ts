@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { nodeClock } from '../../platform/clock.ts'
 import { findCluster } from './founding.ts'
-import { clusterId, diskOf, TestCluster, type TestNode } from './peers.test-kit.ts'
+import { clusterId, diskOf, TestCluster, type TestNode } from './testing/peers.ts'
 
 describe('stateless nodes', { timeout: 60_000 }, () => {
   let cluster: TestCluster

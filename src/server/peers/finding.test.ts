@@ -8,7 +8,7 @@ import { elastic } from '../../cluster/commands.ts'
 import { sleep } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { findCluster } from './founding.ts'
-import { clusterId, diskOf, TestCluster } from './peers.test-kit.ts'
+import { clusterId, diskOf, TestCluster } from './testing/peers.ts'
 
 describe('nodes find each other', { timeout: 60_000 }, () => {
   let cluster: TestCluster

@@ -11,7 +11,7 @@ import { nodeClock } from '../../platform/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { findCluster } from './founding.ts'
-import { diskOf, TestCluster, type TestNode } from './peers.test-kit.ts'
+import { diskOf, TestCluster, type TestNode } from './testing/peers.ts'
 
 const leaving: PeerMessage = { type: 'leaving', incarnation: 1 }
 const one = 1 as NodeId

@@ -11,7 +11,7 @@ import { nodeClock } from '../../platform/clock.ts'
 import { RateLimitedLog } from '../logging/log.ts'
 import { readTls } from '../settings/tls-settings.ts'
 import { TlsCredentials } from '../tls/credentials.ts'
-import { TestCluster } from './peers.test-kit.ts'
+import { TestCluster } from './testing/peers.ts'
 import { TlsTransport } from './tls-transport.ts'
 
 describe('nodes inside TLS', () => {

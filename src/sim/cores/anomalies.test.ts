@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnomalyKind, anomalyKinds } from './anomalies.ts'
-import { by, kinds, log, Story } from './story.test-kit.ts'
+import { by, kinds, log, Story } from './testing/story.ts'
 
 /** One history for each way that a kind shows. */
 const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])[] = [

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { type Clients, defaultClients, startClients } from './clients.ts'
-import { FakeCluster, type Manners } from './fake-cluster.test-kit.ts'
 import { History } from './history.ts'
 import { judge } from './oracle.ts'
 import { Producer, type ProducerStyle, steadyStyle } from './producer.ts'
+import { FakeCluster, type Manners } from './testing/fake-cluster.ts'
 import { Workload } from './workload.ts'
 
 const rough: Partial<Manners> = { loss: 0.05, failover: 0.02, refusal: 0.05 }

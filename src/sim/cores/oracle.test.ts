@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProduceRequest, ReadRecord } from './client-door.ts'
 import type { Destroyed } from './history.ts'
-import { by, kinds, log, Story } from './story.test-kit.ts'
+import { by, kinds, log, Story } from './testing/story.ts'
 
 test('a sound history: repeats, refusals, a failover that keeps a tail, a zombie, a restart, a trim', () => {
   const story = new Story()

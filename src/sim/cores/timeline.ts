@@ -1,7 +1,7 @@
 /**
  * Virtual time for a whole cluster: a heap of events that run one at a time, in order of their due time. Nothing awaits
  * a promise, because the cores are synchronous functions. A simulated second therefore costs only the CPU time of its
- * events. (The single-node simulator runs drivers, which do await: see `sim/fakes/scheduler.ts`.)
+ * events. (The single-node simulator runs drivers, which do await: see `sim/testing/scheduler.ts`.)
  */
 
 /** The owner of scheduled events. Once it is gone, its events are skipped, as when a process dies. */

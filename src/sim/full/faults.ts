@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { asksForProducers } from '../../chain/queries.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
 import type { Engine } from '../../engine/engine.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
+import type { SimulatedBucket } from '../testing/object-store.ts'
 import { inputTopic } from '../transactions/workload.ts'
 import type { NodesRun } from './run.ts'
 

@@ -9,9 +9,9 @@ import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import { admit } from '../../engine/joining/admission.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../../engine/joining/join.ts'
 import { anyNode } from '../../wire/peer-join.ts'
-import { MemoryDisk } from '../fakes/disk.ts'
-import { FileSystem } from '../fakes/file-system.ts'
 import { inFull } from '../single/world.ts'
+import { MemoryDisk } from '../testing/disk.ts'
+import { FileSystem } from '../testing/file-system.ts'
 import type { NodesCluster } from './cluster.ts'
 
 const silent = { is: 'silent', why: 'no response' } as const

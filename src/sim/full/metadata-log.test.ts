@@ -5,8 +5,8 @@ import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.t
 import type { Engine } from '../../engine/engine.ts'
 import { loadWhole } from '../../log/whole-file.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
-import { MemoryDisk } from '../fakes/disk.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
+import { MemoryDisk } from '../testing/disk.ts'
+import type { SimulatedBucket } from '../testing/object-store.ts'
 import { NodesRun } from './run.ts'
 
 async function clusterAt(level: number) {

@@ -2,7 +2,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { Links } from '../../node/links.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
+import type { SimulatedBucket } from '../testing/object-store.ts'
 import type { NodesCluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
 

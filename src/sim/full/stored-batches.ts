@@ -17,8 +17,8 @@ import {
 } from '../../log/journal-format.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
-import type { FileNode, FileSystem } from '../fakes/file-system.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
+import type { FileNode, FileSystem } from '../testing/file-system.ts'
+import type { SimulatedBucket } from '../testing/object-store.ts'
 
 /** Offsets `[base, end)`. */
 type Range = readonly [number, number]

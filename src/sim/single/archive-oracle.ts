@@ -20,8 +20,8 @@ import { decodeMetadata } from '../../cluster/snapshot.ts'
 import { parseMetadataKey, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import { decodeCommands, parseLogKey } from '../../objects/metadata-log.ts'
 import { decodeClusterCopy } from '../../objects/metadata-snapshot.ts'
-import type { SimulatedBucket } from '../fakes/object-store.ts'
-import type { Scheduler } from '../fakes/scheduler.ts'
+import type { SimulatedBucket } from '../testing/object-store.ts'
+import type { Scheduler } from '../testing/scheduler.ts'
 
 /** What the oracle needs from a simulation of one node or of a cluster. */
 export interface ArchiveGround {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { virtualEpochMs } from '../fakes/clock.ts'
+import { virtualEpochMs } from '../testing/clock.ts'
 import { type AnomalyKind, anomalyKinds } from './anomalies.ts'
 import { fingerprint, makeBatch, type PartitionRules, readBatches, type StoredBatch } from './batches.ts'
 import { check } from './checker.ts'

@@ -3,7 +3,7 @@
  * `docs/internals/simulator.md`; each has a planted history in `checker.test.ts`; `anomalies.ts` lists them.
  */
 import { invariant } from '../../base/invariant.ts'
-import { virtualEpochMs } from '../fakes/clock.ts'
+import { virtualEpochMs } from '../testing/clock.ts'
 import type { AnomalyKind, Surroundings } from './anomalies.ts'
 import { GroupOracle } from './group-oracle.ts'
 import { type HistoryEvent, isDefinite, type PartitionKey } from './history.ts'

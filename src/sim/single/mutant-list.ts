@@ -2,7 +2,7 @@
  * The planted bugs of the single-node simulator. Each is a mistake that a careful engineer could make, or one that was
  * made (docs/internals/found-bugs.md). `seedsMax` is a generous bound: one or two seeds usually find the bug.
  */
-import type { Fault } from '../fakes/disk.ts'
+import type { Fault } from '../testing/disk.ts'
 import type { Edit, Mutant } from './mutant.ts'
 import { transactionMutants } from './transaction-mutants.ts'
 

@@ -1,5 +1,5 @@
 /** A bug that is planted to test the single-node simulator. */
-import type { Fault, Operation } from '../fakes/disk.ts'
+import type { Fault, Operation } from '../testing/disk.ts'
 
 export interface Mutant {
   readonly name: string

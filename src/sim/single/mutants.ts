@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { invariant } from '../../base/invariant.ts'
-import type { Fault, Operation } from '../fakes/disk.ts'
+import type { Fault, Operation } from '../testing/disk.ts'
 import type { Edit, Mutant } from './mutant.ts'
 import type { RunReport, Scenario } from './simulation.ts'
 

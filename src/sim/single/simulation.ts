@@ -1,7 +1,7 @@
 /** One run of the single-node simulator: a `World`, its clients, and the steps with which a scenario drives them. */
 import { Prng } from '../../base/prng.ts'
 import type { Timer } from '../../io/clock.ts'
-import type { TraceSink } from '../fakes/scheduler.ts'
+import type { TraceSink } from '../testing/scheduler.ts'
 import { startClients } from '../transactions/clients.ts'
 import { TransactionWorkload } from '../transactions/workload.ts'
 import { administrator, verifyAll } from './admin.ts'

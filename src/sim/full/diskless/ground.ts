@@ -9,7 +9,7 @@ import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-s
 import type { AppendOutcome, PartitionStore } from '../../../engine/api/storage.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import type { SimulatedBucket, StoreRequest } from '../../fakes/object-store.ts'
+import type { SimulatedBucket, StoreRequest } from '../../testing/object-store.ts'
 import type { Wishes } from '../plan.ts'
 import { NodesRun } from '../run.ts'
 

@@ -12,7 +12,7 @@ import { parsePartitionKey } from '../../../objects/keys.ts'
 import { type BatchOptions, buildBatch } from '../../../wire/build-batch.ts'
 import { batchHeaderBytes, controlBit, readBatchHeader } from '../../../wire/record-batch.ts'
 import { readRecords } from '../../../wire/records.ts'
-import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { NodesRun } from '../run.ts'
 
 const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
 import { Ground } from './ground.ts'
-import { engineOf } from './steps.ts'
+import { engineOf } from './testing/steps.ts'
 
 test('a cluster that restarts from its store admits clients within 15 s, though one founder stays away', async () => {
   using ground = await Ground.start({}, 1 << 20, { isStateless: true })

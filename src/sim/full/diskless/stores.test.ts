@@ -9,7 +9,7 @@ import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import { Ground } from './ground.ts'
-import { appendAll, createAt, engineOf, journalOf, openSegment, valuesOf } from './steps.ts'
+import { appendAll, createAt, engineOf, journalOf, openSegment, valuesOf } from './testing/steps.ts'
 
 async function healthAt(ground: Ground, nodeId: number): Promise<string> {
   const engine = engineOf(ground, nodeId)

@@ -6,10 +6,20 @@ import { whyNotState } from '../../../cluster/departures.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { lacksFenceQuorum } from '../../../engine/recovery/plan.ts'
 import { journalObjectKey } from '../../../objects/keys.ts'
-import { SimulatedBucket } from '../../fakes/object-store.ts'
+import { SimulatedBucket } from '../../testing/object-store.ts'
 import { takeBackup } from '../restore.ts'
 import { Ground } from './ground.ts'
-import { appendAll, batchAt, createAt, engineOf, journalOf, openSegment, restore, setFlush, valuesOf } from './steps.ts'
+import {
+  appendAll,
+  batchAt,
+  createAt,
+  engineOf,
+  journalOf,
+  openSegment,
+  restore,
+  setFlush,
+  valuesOf,
+} from './testing/steps.ts'
 
 /** Sealed segments stay in their journal. */
 function holdUploads({ bucket }: Ground): void {

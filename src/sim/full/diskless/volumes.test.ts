@@ -3,10 +3,10 @@ import { type TestContext, test } from 'node:test'
 import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { isSeal } from '../../../objects/keys.ts'
-import type { SimulatedVolume } from '../../fakes/volume.ts'
+import type { SimulatedVolume } from '../../testing/volume.ts'
 import { giveVolumes, newVolume, restart } from '../scenarios/volumes.ts'
 import { Ground } from './ground.ts'
-import { engineOf } from './steps.ts'
+import { engineOf } from './testing/steps.ts'
 
 async function onVolumes(context: TestContext, isShared: boolean, settings: Partial<ArchiveSettings> = {}) {
   const ground = await Ground.start(settings)

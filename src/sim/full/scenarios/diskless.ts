@@ -17,10 +17,10 @@ import {
   parsePartitionRef,
 } from '../../../objects/keys.ts'
 import { restoreDisk } from '../../../objects/restore/restoring.ts'
-import { MemoryDisk } from '../../fakes/disk.ts'
-import { FileSystem } from '../../fakes/file-system.ts'
-import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../fakes/object-store.ts'
 import type { NodeTuning } from '../../single/tuning.ts'
+import { MemoryDisk } from '../../testing/disk.ts'
+import { FileSystem } from '../../testing/file-system.ts'
+import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../testing/object-store.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { type NodesRun, type NodesScenario, topicName } from '../run.ts'

@@ -8,7 +8,7 @@ import { type DepartureRequest, type DepartureResult, drainText } from '../../..
 import { topicsFolder } from '../../../log/paths.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { startLimitMs } from '../cluster.ts'
 import { pauseCopies } from '../config-changes.ts'
 import { anyFault } from '../faults.ts'

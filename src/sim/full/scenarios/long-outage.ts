@@ -1,5 +1,5 @@
 /** A scenario in which the object store is unavailable for longer than a producer's delivery timeout. */
-import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { deliveryMs, ExpiringProducer } from '../expiring-producer.ts'
 import type { NodesScenario } from '../run.ts'
 import { storedTuning } from './diskless.ts'

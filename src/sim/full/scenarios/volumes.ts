@@ -3,8 +3,8 @@
  * volume exists.
  */
 import { isSeal } from '../../../objects/keys.ts'
-import type { SimulatedBucket } from '../../fakes/object-store.ts'
-import { SimulatedVolume } from '../../fakes/volume.ts'
+import type { SimulatedBucket } from '../../testing/object-store.ts'
+import { SimulatedVolume } from '../../testing/volume.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'

@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
 import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
-import { fairWeather, type SimulatedBucket } from '../../fakes/object-store.ts'
+import { fairWeather, type SimulatedBucket } from '../../testing/object-store.ts'
 import { anyFault } from '../faults.ts'
 import { disklessTopic, type Load, RelayTraffic, replicatedTopic, zones } from '../relay/traffic.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'

@@ -1,6 +1,6 @@
 import type { Prng } from '../../../base/prng.ts'
 import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-settings.ts'
-import { fairWeather, type StoreWeather } from '../../fakes/object-store.ts'
+import { fairWeather, type StoreWeather } from '../../testing/object-store.ts'
 import { ArchiveOracle } from '../archive-oracle.ts'
 import type { Overrides, Scenario, Simulation } from '../simulation.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'

@@ -3,7 +3,7 @@
  * faults in each cycle.
  */
 import type { Prng } from '../../../base/prng.ts'
-import type { Fault, OperationKind } from '../../fakes/disk.ts'
+import type { Fault, OperationKind } from '../../testing/disk.ts'
 import type { Simulation } from '../simulation.ts'
 import type { FaultSource } from '../world.ts'
 

@@ -1,5 +1,5 @@
 import { parsePartitionKey } from '../../../objects/keys.ts'
-import type { SimulatedBucket } from '../../fakes/object-store.ts'
+import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { ArchiveOracle } from '../archive-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { startWithoutWrites, withStore } from './archive.ts'

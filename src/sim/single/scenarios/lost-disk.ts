@@ -1,6 +1,6 @@
 import { archivedEnd, partitionKey } from '../../../chain/segment.ts'
 import type { Metadata } from '../../../cluster/metadata.ts'
-import { fairWeather } from '../../fakes/object-store.ts'
+import { fairWeather } from '../../testing/object-store.ts'
 import { ArchiveOracle } from '../archive-oracle.ts'
 import { readBatches, type StoredBatch } from '../batches.ts'
 import { logStarts } from '../leftovers.ts'

@@ -1,5 +1,5 @@
 import { transactionTopicName } from '../../../cluster/commands.ts'
-import { fairWeather } from '../../fakes/object-store.ts'
+import { fairWeather } from '../../testing/object-store.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { serverOf } from '../transactions.ts'
 import { withStore } from './archive.ts'

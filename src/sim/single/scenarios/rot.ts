@@ -1,6 +1,6 @@
 /** A scenario with silent corruption: storage flips bits, and people truncate or delete files. */
 import type { Prng } from '../../../base/prng.ts'
-import type { FileNode } from '../../fakes/file-system.ts'
+import type { FileNode } from '../../testing/file-system.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { tell } from './cycles.ts'
 

@@ -1,5 +1,5 @@
 import { archiveSettings } from '../../../config/tiering-settings.ts'
-import { fairWeather } from '../../fakes/object-store.ts'
+import { fairWeather } from '../../testing/object-store.ts'
 import { ArchiveOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'

@@ -2,8 +2,8 @@
  * Formats a history as readable lines: all of it for a trace, or the events that concern one offset range after a
  * failure there.
  */
-import type { ProduceRequest } from './client-door.ts'
-import type { History, HistoryEvent } from './history.ts'
+import type { ProduceRequest } from '../client-door.ts'
+import type { History, HistoryEvent } from '../history.ts'
 
 export function lineOf(event: HistoryEvent): string {
   switch (event.type) {

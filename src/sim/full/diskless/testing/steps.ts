@@ -1,15 +1,15 @@
-/** Test helpers for the simulated cluster of `ground.ts`. Records go to partition 0. */
+/** Test helpers for the simulated cluster of `sim/full/diskless/ground.ts`. Records go to partition 0. */
 import assert from 'node:assert/strict'
-import type { NodeId, Offset } from '../../../base/ids.ts'
-import { flattenRope } from '../../../base/rope.ts'
-import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
-import type { Journal } from '../../../cluster/journals.ts'
-import type { ReadOutcome } from '../../../engine/api/storage.ts'
-import type { Engine } from '../../../engine/engine.ts'
-import { restoreDisk } from '../../../objects/restore/restoring.ts'
-import { MemoryDisk } from '../../fakes/disk.ts'
-import { FileSystem } from '../../fakes/file-system.ts'
-import type { Ground } from './ground.ts'
+import type { NodeId, Offset } from '../../../../base/ids.ts'
+import { flattenRope } from '../../../../base/rope.ts'
+import { loadIdentity, type NodeIdentity } from '../../../../cluster/identity.ts'
+import type { Journal } from '../../../../cluster/journals.ts'
+import type { ReadOutcome } from '../../../../engine/api/storage.ts'
+import type { Engine } from '../../../../engine/engine.ts'
+import { restoreDisk } from '../../../../objects/restore/restoring.ts'
+import { MemoryDisk } from '../../../testing/disk.ts'
+import { FileSystem } from '../../../testing/file-system.ts'
+import type { Ground } from '../ground.ts'
 
 export const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 

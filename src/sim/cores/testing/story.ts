@@ -1,7 +1,7 @@
 /** Histories as the tests of the oracle write them. */
-import type { ProduceRequest, ReadRecord } from './client-door.ts'
-import { type Destroyed, History, type HistoryEvent } from './history.ts'
-import { Oracle } from './oracle.ts'
+import type { ProduceRequest, ReadRecord } from '../client-door.ts'
+import { type Destroyed, History, type HistoryEvent } from '../history.ts'
+import { Oracle } from '../oracle.ts'
 
 type Draft = HistoryEvent extends infer E ? (E extends unknown ? Omit<E, 'atMs'> : never) : never
 

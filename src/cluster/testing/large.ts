@@ -1,9 +1,9 @@
 /** Metadata with very many segments, made quickly: the chains are put in whole, as a restore does. */
-import type { Offset, SegmentId } from '../base/ids.ts'
-import type { Segment } from '../chain/segment.ts'
-import { TestCluster } from './cluster.test-kit.ts'
-import { newestFeatureLevel } from './commands.ts'
-import type { Topic } from './metadata.ts'
+import type { Offset, SegmentId } from '../../base/ids.ts'
+import type { Segment } from '../../chain/segment.ts'
+import { newestFeatureLevel } from '../commands.ts'
+import type { Topic } from '../metadata.ts'
+import { TestCluster } from './cluster.ts'
 
 /** Three nodes and topic 1, whose sealed segments are complete on all of them. */
 export function largeCluster(partitions: number, segmentsEach: number): TestCluster {

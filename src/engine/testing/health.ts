@@ -1,14 +1,14 @@
 /** Real engines in virtual time, and what an operator does with them and asks of them. */
 import assert from 'node:assert/strict'
-import type { NodeId } from '../base/ids.ts'
-import { EngineCluster } from '../broker/testing/engine-cluster.ts'
-import { batchOf, errorIn } from '../broker/testing/test-broker.ts'
-import { sleep } from '../io/clock.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import { apis } from '../wire/api-keys.ts'
-import type { BrokerEvent } from './api/events.ts'
-import type { PartitionStore, Topic } from './api/storage.ts'
-import { type ClusterView, viewCluster, viewCurrentCluster } from './health/cluster-view.ts'
+import type { NodeId } from '../../base/ids.ts'
+import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
+import { batchOf, errorIn } from '../../broker/testing/test-broker.ts'
+import { sleep } from '../../io/clock.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
+import { apis } from '../../wire/api-keys.ts'
+import type { BrokerEvent } from '../api/events.ts'
+import type { PartitionStore, Topic } from '../api/storage.ts'
+import { type ClusterView, viewCluster, viewCurrentCluster } from '../health/cluster-view.ts'
 
 export class OperatedCluster implements AsyncDisposable {
   readonly events: (BrokerEvent & { readonly at: number })[] = []

@@ -2,8 +2,8 @@
  * A cluster for the tests of its clients: one log per partition that all nodes show, an honest broker in front of it, and a
  * network that delays and loses. What is broken about it is switched on by a test.
  */
-import { Prng } from '../../base/prng.ts'
-import type { ClientDoor, ProduceAnswer, ProduceRequest, ReadAnswer, ReadRecord } from './client-door.ts'
+import { Prng } from '../../../base/prng.ts'
+import type { ClientDoor, ProduceAnswer, ProduceRequest, ReadAnswer, ReadRecord } from '../client-door.ts'
 
 export interface Manners {
   /** Of requests, and again of answers. */

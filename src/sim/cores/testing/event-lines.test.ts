@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProduceRequest } from './client-door.ts'
+import type { ProduceRequest } from '../client-door.ts'
+import { History } from '../history.ts'
 import { linesAbout } from './event-lines.ts'
-import { History } from './history.ts'
 
 test('a stretch of a log is told by what was asked and said about it', () => {
   const history = new History()

@@ -1,9 +1,9 @@
 /** For tests: values of any message in any version, made from the message's own table. */
 
-import type { TopicId } from '../base/ids.ts'
-import { type Rope, ropeFrom } from '../base/rope.ts'
-import fc from '../base/testing/fast-check.ts'
-import { type Field, hasField, type Message, type StructNode, type TypeNode } from './messages/schema.ts'
+import type { TopicId } from '../../base/ids.ts'
+import { type Rope, ropeFrom } from '../../base/rope.ts'
+import fc from '../../base/testing/fast-check.ts'
+import { type Field, hasField, type Message, type StructNode, type TypeNode } from '../messages/schema.ts'
 
 type Struct = { readonly [name: string]: unknown }
 

@@ -1,17 +1,17 @@
 /** For tests: any message that nodes send each other. A kind that is missing here does not compile. */
 
-import type { DiskId, LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../base/ids.ts'
-import { ropeFrom } from '../base/rope.ts'
-import fc from '../base/testing/fast-check.ts'
-import type { Batch, ChainMessage, Standing, Unfit } from '../chain/messages.ts'
-import { batchOf } from '../chain/payload.ts'
-import type { SealReason } from '../chain/segment.ts'
-import type { Message as RaftMessage } from '../raft/messages.ts'
-import { entryTypes } from '../raft/storage.ts'
-import { buildBatch } from '../wire/build-batch.ts'
-import type { FieldsOf } from '../wire/kinds.ts'
-import { readBatchHeader } from '../wire/record-batch.ts'
-import type { PeerMessage } from './peer-messages.ts'
+import type { DiskId, LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../../base/ids.ts'
+import { ropeFrom } from '../../base/rope.ts'
+import fc from '../../base/testing/fast-check.ts'
+import type { Batch, ChainMessage, Standing, Unfit } from '../../chain/messages.ts'
+import { batchOf } from '../../chain/payload.ts'
+import type { SealReason } from '../../chain/segment.ts'
+import type { Message as RaftMessage } from '../../raft/messages.ts'
+import { entryTypes } from '../../raft/storage.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import type { FieldsOf } from '../../wire/kinds.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import type { PeerMessage } from '../peer-messages.ts'
 
 type Union = { readonly type: string }
 type Fields<M extends Union> = { readonly [Type in M['type']]: fc.Arbitrary<FieldsOf<M, Type>> }

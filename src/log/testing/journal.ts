@@ -1,22 +1,22 @@
 /** What tests of the journal share: entries that remember what became of them, a disk that can be held, a journal on both. */
-import type { TidelogError } from '../base/errors.ts'
-import { Prng } from '../base/prng.ts'
-import { flattenRope, type Rope, ropeOf } from '../base/rope.ts'
-import type { Clock } from '../io/clock.ts'
-import type { Random } from '../io/random.ts'
-import { ManualClock } from '../sim/fakes/clock.ts'
-import { MemoryDisk, type MemoryDiskOptions, type Operation, type OperationKind } from '../sim/fakes/disk.ts'
-import { buildBatch } from '../wire/build-batch.ts'
-import { Journal, type JournalEntry } from './journal.ts'
-import { type Identity, type JournalFile, JournalFiles, type JournalSettings } from './journal-files.ts'
-import { type EntryKind, entryKinds } from './journal-format.ts'
+import type { TidelogError } from '../../base/errors.ts'
+import { Prng } from '../../base/prng.ts'
+import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { Random } from '../../io/random.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
+import { MemoryDisk, type MemoryDiskOptions, type Operation, type OperationKind } from '../../sim/testing/disk.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import { Journal, type JournalEntry } from '../journal.ts'
+import { type Identity, type JournalFile, JournalFiles, type JournalSettings } from '../journal-files.ts'
+import { type EntryKind, entryKinds } from '../journal-format.ts'
 import {
   findJournalFiles,
   type JournalDamage,
   type ReplayEnd,
   replayJournal,
   settleLastGroup,
-} from './journal-replay.ts'
+} from '../journal-replay.ts'
 
 export const identity: Identity = { clusterId: Buffer.alloc(16, 0xc1), diskId: Buffer.alloc(16, 0xd1) }
 

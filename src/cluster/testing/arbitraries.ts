@@ -1,11 +1,11 @@
 /** Arbitrary commands, and commands that make sense for a given state, for tests of the metadata. */
 
-import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
-import fc from '../base/testing/fast-check.ts'
-import { ackQuorumOf, type Placement, type Replica, type ReplicationConfig } from '../chain/segment.ts'
-import { draftsOf } from '../wire/arbitraries.test-kit.ts'
-import { type Command, type CommandName, commandTables, newestFeatureLevel } from './commands.ts'
-import type { Metadata } from './metadata.ts'
+import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
+import fc from '../../base/testing/fast-check.ts'
+import { ackQuorumOf, type Placement, type Replica, type ReplicationConfig } from '../../chain/segment.ts'
+import { draftsOf } from '../../wire/testing/arbitraries.ts'
+import { type Command, type CommandName, commandTables, newestFeatureLevel } from '../commands.ts'
+import type { Metadata } from '../metadata.ts'
 
 const plain = { noNullPrototype: true }
 const names = Object.keys(commandTables) as CommandName[]
