@@ -4,7 +4,7 @@
  *     node bench/access.ts [--rules N]
  */
 import { parseArgs } from 'node:util'
-import { AclAccess } from '../src/broker/access/acl-authorizer.ts'
+import { AclAuthorizer } from '../src/broker/access/acl-authorizer.ts'
 import { type Access, accessRules, allowAll } from '../src/broker/access/api-permissions.ts'
 import { SecurityState } from '../src/cluster/security-state.ts'
 import { SecurityStore } from '../src/engine/api/security-store.ts'
@@ -34,7 +34,7 @@ const store = new SecurityStore(
   () => state,
   () => Promise.reject(new Error('nothing is changed')),
 )
-const acls = new AclAccess(store, { hasAuthorizer: false, superUsers: new Set(), isOpenWithoutRules: false })
+const acls = new AclAuthorizer(store, { hasAuthorizer: false, superUsers: new Set(), isOpenWithoutRules: false })
 /** Those of one user. */
 const names = Array.from({ length: Math.min(rules / users, 100) }, (_, i) => `topic-${i * users + 1}`)
 

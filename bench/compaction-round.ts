@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import type { Offset } from '../src/base/ids.ts'
 import { Prng } from '../src/base/prng.ts'
 import type { FilePiece } from '../src/io/compaction.ts'
-import { Round } from '../src/log/compaction/round-work.ts'
+import { CompactionRound } from '../src/log/compaction/round-work.ts'
 import { compress } from '../src/platform/compute/compress.ts'
 import { decompress } from '../src/platform/compute/decompress.ts'
 import { useFastSums } from '../src/platform/native/fast-sums.ts'
@@ -66,7 +66,7 @@ function measure(what: string, run: () => void): void {
 printMachine()
 await useFastSums({ tell: why => console.log(`without the add-on for checksums: ${why}`) })
 const end = records as Offset
-const round = new Round(
+const round = new CompactionRound(
   {
     ...{ records, mapBytesMax, secret: prng.bytes(8), dirtyFrom: 0 as Offset },
     ...{ nowMs: 0, deleteRetentionMs: 0, aborted: [], abortedInDirty: [], producers: [] },

@@ -15,10 +15,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { Prng } from '../src/base/prng.ts'
-import { RecordWalk } from '../src/log/compaction/record-walk.ts'
+import { RecordIterator } from '../src/log/compaction/record-walk.ts'
 import { folderOfPartition } from '../src/log/paths.ts'
 import { apis } from '../src/wire/api-keys.ts'
-import { buildBatch, sealBatch } from '../src/wire/build-batch.ts'
+import { buildBatch, updateBatchCrc } from '../src/wire/build-batch.ts'
 import { batchHeaderBytes } from '../src/wire/record-batch.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
@@ -202,7 +202,7 @@ async function fill(client: KafkaClient, table: string): Promise<void> {
     value: prng.bytes(bytes),
   }))
   const template = Buffer.from(buildBatch(drafts, { baseTimestamp: Date.now() }))
-  const walk = new RecordWalk(template, batchHeaderBytes)
+  const walk = new RecordIterator(template, batchHeaderBytes)
   const keyEnds = drafts.map(() => {
     walk.next()
     return walk.keyTo
@@ -216,7 +216,7 @@ async function fill(client: KafkaClient, table: string): Promise<void> {
       let key = prng.between(0, keys)
       for (let at = end - 1; at >= end - digits; at--, key = Math.floor(key / 10)) batch[at] = 48 + (key % 10)
     }
-    const sending = send(client, table, sealBatch(batch)).then(() => {
+    const sending = send(client, table, updateBatchCrc(batch)).then(() => {
       free.push(batch)
       underWay.delete(sending)
     })

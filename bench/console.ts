@@ -9,11 +9,11 @@
  */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { sideBySide } from '../src/base/side-by-side.ts'
+import { forEachConcurrently } from '../src/base/side-by-side.ts'
 import type { RecordsPage } from '../src/broker/gateway/browse/types.ts'
 import type { Codec } from '../src/io/compute.ts'
 import { compress } from '../src/platform/compute/compress.ts'
-import { buildBatch, sealBatch } from '../src/wire/build-batch.ts'
+import { buildBatch, updateBatchCrc } from '../src/wire/build-batch.ts'
 import { writeInt64 } from '../src/wire/record-batch.ts'
 import { json } from '../test/support/http.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
@@ -57,12 +57,12 @@ async function fill(port: number): Promise<number> {
   await client.createTopic('orders', partitions)
   const model = batchOf('rope')
   let middleMs = 0
-  await sideBySide(64, Array(batches).keys(), async index => {
+  await forEachConcurrently(64, Array(batches).keys(), async index => {
     const batch = index === 0 ? batchOf('anchor-4711') : Buffer.from(model)
     // Its base and its highest timestamp.
     for (const at of [27, 35]) writeInt64(batch, Date.now(), at)
     if (index === batches >> 1) middleMs = Date.now()
-    const { error } = await client.produce('orders', index % partitions, sealBatch(batch), { timeoutMs: 30_000 })
+    const { error } = await client.produce('orders', index % partitions, updateBatchCrc(batch), { timeoutMs: 30_000 })
     if (error !== 'NONE') throw new Error(error)
   })
   return middleMs

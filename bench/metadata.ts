@@ -17,7 +17,7 @@ import { largeCluster } from '../src/cluster/testing/large.ts'
 import type { Steps } from '../src/io/steps.ts'
 import { encodeWhole } from '../src/log/whole-file.ts'
 import { nodeSettings } from '../src/node/settings.ts'
-import { encodeClusterCopy } from '../src/objects/metadata-snapshot.ts'
+import { encodeClusterSnapshot } from '../src/objects/metadata-snapshot.ts'
 import { printMachine } from './machine.ts'
 
 const { values } = parseArgs({
@@ -53,7 +53,7 @@ once(`its ${(state.length / 1e6).toFixed(0)} MB for the file`, () => [
   crc32c(state),
   encodeWhole(snapshots.metadataFile, file),
 ])
-once('the same for the store', () => encodeClusterCopy(id(1) as never, file, []))
+once('the same for the store', () => encodeClusterSnapshot(id(1) as never, file, []))
 measure('reading the topics of the store’s snapshot', snapshots.decodeTopicsInSteps(state))
 let metadata = built
 once('restoring a snapshot, as at a start', () => (metadata = snapshots.decodeMetadata(state)))

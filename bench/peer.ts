@@ -15,7 +15,7 @@ import { batchOf } from '../src/chain/payload.ts'
 import type { PeerMessage } from '../src/node/peer-messages.ts'
 import { nodeClock } from '../src/platform/clock.ts'
 import { nodeRandom } from '../src/platform/random.ts'
-import { type PeerAddress, type PeerListener, Peers } from '../src/server/peers/network.ts'
+import { type PeerAddress, type PeerListener, PeerNetwork } from '../src/server/peers/network.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { readBatchHeader } from '../src/wire/record-batch.ts'
 import { printMachine } from './machine.ts'
@@ -29,10 +29,15 @@ const megabyte = Buffer.alloc(1 << 20)
 if (process.argv[2] === '--receive') await receive(Number(process.argv[3]))
 else await measure(Number(process.argv[2] ?? 3) * 1000)
 
-async function join(nodeId: NodeId, peers: PeerAddress[], listener: PeerListener): Promise<Peers> {
+async function join(nodeId: NodeId, peers: PeerAddress[], listener: PeerListener): Promise<PeerNetwork> {
   const settings = { nodeId, listen: { host: '127.0.0.1', port: 0 }, peers, secret: null }
   const log = pino({ level: 'silent' })
-  const joined = await Peers.listen(settings, { clock: nodeClock, random: nodeRandom, log, featureLevels: [1, 1] })
+  const joined = await PeerNetwork.listen(settings, {
+    clock: nodeClock,
+    random: nodeRandom,
+    log,
+    featureLevels: [1, 1],
+  })
   const diskId = `d${nodeId}`.repeat(16) as DiskId
   const identity = { clusterId: 'c1'.repeat(16) as TopicId, diskId, incarnation: 1 }
   joined.open(identity, listener, async () => null)

@@ -14,7 +14,7 @@ import { crc32c } from '../src/base/crc32c.ts'
 import type { NodeId } from '../src/base/ids.ts'
 import { Prng } from '../src/base/prng.ts'
 import { ropeOf } from '../src/base/rope.ts'
-import type { ArchivedRange, Segment } from '../src/chain/segment.ts'
+import type { Segment, UploadedRange } from '../src/chain/segment.ts'
 import { type ObjectName, parsePartitionRef, partitionObjectKey, partitionRef } from '../src/objects/keys.ts'
 import { PartitionObjectWriter } from '../src/objects/object-format.ts'
 import { restoreDisk } from '../src/objects/restore/restoring.ts'
@@ -62,7 +62,7 @@ async function putLastObjects({ cluster, store, topicId }: StoredCluster): Promi
   for (let index = 0; index < partitions; index++) {
     const partition = { topicId, index }
     const { id, leaderEpoch, archive } = cluster.partition(partition).chain.at(-2) as Segment
-    const { object, base, end } = archive.at(-1) as ArchivedRange
+    const { object, base, end } = archive.at(-1) as UploadedRange
     const name = parsePartitionRef(object) as ObjectName
     const writer = new PartitionObjectWriter(clusterId, name, { partition, id, leaderEpoch, base })
     writer.skip(end)

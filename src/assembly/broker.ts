@@ -3,17 +3,17 @@
 import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Rope } from '../base/rope.ts'
-import { AclAccess } from '../broker/access/acl-authorizer.ts'
+import { AclAuthorizer } from '../broker/access/acl-authorizer.ts'
 import { type Access, allowAll } from '../broker/access/api-permissions.ts'
 import { ClientQuotas } from '../broker/access/client-quotas.ts'
-import { Activity } from '../broker/activity/activity.ts'
+import { ClusterActivity } from '../broker/activity/activity.ts'
 import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
 import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
-import { Door, type DoorParts } from '../broker/gateway/gateway.ts'
+import { Gateway, type GatewayDeps } from '../broker/gateway/gateway.ts'
 import { factsHandler } from '../broker/gateway/leader-offsets.ts'
 import { LocalRouting } from '../broker/gateway/local-routing.ts'
 import { nearOffsetHandler } from '../broker/gateway/near-offsets.ts'
-import { Overview, viewGroupHandler } from '../broker/gateway/overview.ts'
+import { BrokerOverview, viewGroupHandler } from '../broker/gateway/overview.ts'
 import { readHere } from '../broker/handlers/fetch.ts'
 import { handlers, served } from '../broker/handlers/index.ts'
 import { changeNodeHandler } from '../broker/internal/change-node.ts'
@@ -26,41 +26,41 @@ import { queueToolHandlers } from '../broker/internal/queue-tools.ts'
 import { queueHandlers } from '../broker/internal/queues.ts'
 import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
 import { repairHandlers } from '../broker/internal/repair.ts'
-import { copyHandlers } from '../broker/internal/replica-reads.ts'
+import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
 import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
 import { NodeQueues } from '../broker/queues/node-queues.ts'
 import { FetchSessions } from '../broker/records/fetch-sessions.ts'
-import { FetchWaits } from '../broker/records/fetch-waits.ts'
+import { DelayedFetches } from '../broker/records/fetch-waits.ts'
 import { ProduceOrders } from '../broker/records/produce-order.ts'
-import { RecordTimes } from '../broker/records/record-times.ts'
+import { RecordTimestampCache } from '../broker/records/record-times.ts'
 import { TransactionalAppends } from '../broker/records/transactional-appends.ts'
 import { Relay } from '../broker/relay/relay.ts'
-import { TopicNews } from '../broker/request/catch-up.ts'
+import { MetadataCatchUp } from '../broker/request/catch-up.ts'
 import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
 import type { Handler } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
-import { ReadReferrals } from '../broker/request/nearest-replica.ts'
-import { TopicMaker } from '../broker/request/topic-creation.ts'
-import type { CursorDoor } from '../broker/text/partition-cursor.ts'
-import { TakeServer } from '../broker/text/take-server.ts'
+import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
+import { TopicCreator } from '../broker/request/topic-creation.ts'
+import type { CursorGateway } from '../broker/text/partition-cursor.ts'
+import { CursorServer } from '../broker/text/take-server.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import { liveConfigs } from '../config/dynamic-configs.ts'
 import { type CoordinatorBounds, GroupCoordinator } from '../coordinator/groups/coordinator.ts'
 import { RoutedQueueStore } from '../coordinator/queues/routed-queue-store.ts'
 import { type TransactionBounds, TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
-import { AskingVerifier } from '../coordinator/transactions/coordinator-verifier.ts'
-import { LeftOpen } from '../coordinator/transactions/dangling-transactions.ts'
+import { CoordinatorVerifier } from '../coordinator/transactions/coordinator-verifier.ts'
+import { DanglingTransactions } from '../coordinator/transactions/dangling-transactions.ts'
 import { HangingTransactions } from '../coordinator/transactions/hanging-transactions.ts'
 import { MarkerWriter } from '../coordinator/transactions/marker-writer.ts'
 import type { BrokerEvent } from '../engine/api/events.ts'
 import { isFatal } from '../engine/api/faults.ts'
-import { Forwarder } from '../engine/api/forward.ts'
+import { RequestForwarder } from '../engine/api/forward.ts'
 import type { Storage } from '../engine/api/storage.ts'
 import { readOldClock } from '../engine/health/clock-skew.ts'
-import { CopiesElsewhere } from '../engine/partition/peer-replicas.ts'
+import { PeerReplicas } from '../engine/partition/peer-replicas.ts'
 import { ProducerIds } from '../engine/producer-ids.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Compute } from '../io/compute.ts'
@@ -103,27 +103,27 @@ export function assembleBroker(given: BrokerOptions): Broker {
   const options = { ...given, configs: live, clock: given.storage.clusterClock ?? given.clock }
   const { storage, clock, random, compute, configs } = options
   const { onFault = () => {}, onFatal = () => {}, onEvent = () => {} } = options
-  const recordTimes = new RecordTimes()
-  const news = new TopicNews(storage)
+  const recordTimes = new RecordTimestampCache()
+  const news = new MetadataCatchUp(storage)
   const quotas = new ClientQuotas(storage.security, clock, configs.settings.quotas)
-  const acls = new AclAccess(storage.security, configs.settings.access)
+  const acls = new AclAuthorizer(storage.security, configs.settings.access)
   const { access } = options
   const accessFrom: BrokerDeps['accessFrom'] =
     access === undefined ? (host, alias) => acls.from(addressOf(host), alias) : () => access
   const producerIds = new ProducerIds(storage)
   const groups = new GroupCoordinator(options)
   const calls = options.calls == null ? null : callsTo(storage.nodeId, options.calls, () => broker, onFatal)
-  const forwarder = calls === null ? null : new Forwarder({ storage, clock, calls })
+  const forwarder = calls === null ? null : new RequestForwarder({ storage, clock, calls })
   if (forwarder !== null && storage.clusterClock !== null)
     storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
   const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
   const markers = new MarkerWriter({ storage, groups })
   const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
   const ending = { storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal }
-  const leftOpen = new LeftOpen(ending)
+  const leftOpen = new DanglingTransactions(ending)
   const hanging = new HangingTransactions({ ...ending, timeoutMsMax: configs.settings.transactionTimeoutMsMax })
-  const verifier = new AskingVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
-  const fetchWaits = new FetchWaits(clock)
+  const verifier = new CoordinatorVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
+  const fetchWaits = new DelayedFetches(clock)
   const local = new LocalRouting({ storage, clock, groups, fetchWaits })
   const knowsNearOffsets = (nodeId: NodeId) => activity.peers().includes(nodeId)
   const cluster =
@@ -167,8 +167,8 @@ export function assembleBroker(given: BrokerOptions): Broker {
     fetchSessions: new FetchSessions(clock, random, configs.settings.fetchSessionsMax),
     produceOrders: new ProduceOrders(clock),
     fetchWaits,
-    readReferrals: new ReadReferrals(clock),
-    topicMaker: new TopicMaker(storage, configs),
+    readReferrals: new ReadReplicaSelector(clock),
+    topicMaker: new TopicCreator(storage, configs),
     groups,
     queueStore,
     forwarder,
@@ -189,13 +189,16 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: (error, what) => onFault(error, { api: what, version: 0, clientId: null }),
     onFatal,
   }
-  let takes: TakeServer | null = null
+  let takes: CursorServer | null = null
   if (cluster !== null) {
     const { forwarder } = cluster
-    storage.readElsewhere(new CopiesElsewhere({ forwarder, storage, clock }))
-    takes = new TakeServer({ storage, clock, groups, forwarder, door: cursorDoor(parts, local) })
+    storage.readElsewhere(new PeerReplicas({ forwarder, storage, clock }))
+    takes = new CursorServer({ storage, clock, groups, forwarder, door: cursorDoor(parts, local) })
   }
-  const activity: Activity = new Activity({ ...parts, onFault: error => parts.onFault(error, 'activity') })
+  const activity: ClusterActivity = new ClusterActivity({
+    ...parts,
+    onFault: error => parts.onFault(error, 'activity'),
+  })
   const forTools = [
     giveUpHandler,
     changeNodeHandler,
@@ -213,7 +216,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...queueStateHandlers(queueStore),
     ...(relay?.peerHandlers ?? []),
     ...(takes?.handlers ?? []),
-    ...copyHandlers(storage),
+    ...replicaReadHandlers(storage),
     ...stagingHandlers(storage),
     ...repairHandlers(storage.integrity),
     uploadOrderHandler(() => storage.archive?.uploader),
@@ -221,7 +224,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...activity.peerHandlers,
     factsHandler(storage, recordTimes),
     nearOffsetHandler(storage),
-    viewGroupHandler(new Overview(parts, recordTimes, peerConnection.principal)),
+    viewGroupHandler(new BrokerOverview(parts, recordTimes, peerConnection.principal)),
   ]
   const broker: Broker = new Broker({
     parts,
@@ -250,9 +253,9 @@ const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler
 const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')
 
 /** Returns a gateway that reads partitions from any leader, but accesses only the groups that this node coordinates. */
-function cursorDoor(parts: DoorParts, local: LocalRouting): CursorDoor {
-  const door = new Door(parts, peerConnection.principal)
-  const here = new Door({ ...parts, routing: local }, peerConnection.principal)
+function cursorDoor(parts: GatewayDeps, local: LocalRouting): CursorGateway {
+  const door = new Gateway(parts, peerConnection.principal)
+  const here = new Gateway({ ...parts, routing: local }, peerConnection.principal)
   return {
     topic: name => door.topic(name),
     marksHere: (topic, partition) => door.marksHere(topic, partition),

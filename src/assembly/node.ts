@@ -8,14 +8,14 @@ import { asError } from '../base/errors.ts'
 import type { DiskId } from '../base/ids.ts'
 import type { Broker } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
-import { RefusedDisk } from '../cluster/refused-disk.ts'
+import { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
 import { Engine } from '../engine/engine.ts'
 import type { KnownNodes } from '../engine/joining/known-nodes.ts'
-import type { ClusterPart, EngineHooks, EngineIo, EngineSettings } from '../engine/settings.ts'
+import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from '../engine/settings.ts'
 import type { Calls } from '../io/network.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
-import type { AnswerLinkCall } from '../node/links.ts'
+import type { LinkCallHandler } from '../node/links.ts'
 import type { Node } from '../node/node.ts'
 import { assembleBroker, type BrokerOptions } from './broker.ts'
 
@@ -31,16 +31,20 @@ export interface NodeOptions {
   readonly cluster?: ClusterOptions | undefined
 }
 
-export interface ClusterOptions extends Omit<ClusterPart, 'network'> {
+export interface ClusterOptions extends Omit<ClusterConfig, 'network'> {
   readonly peers: PeerConnections
   /** Returns the addresses of the other nodes, which then follow the metadata. Left out where nodes have no addresses. */
   readonly attach?: ((engine: Engine, onFailure: (error: unknown) => void) => KnownNodes) | undefined
 }
 
 /** The connections to the other nodes: sockets in a server, links in memory elsewhere. The caller closes them. */
-export interface PeerConnections extends Calls, Pick<ClusterPart['network'], 'send'> {
+export interface PeerConnections extends Calls, Pick<ClusterConfig['network'], 'send'> {
   /** Introduces this node to the others. It is called again when the node gets another incarnation. */
-  open(self: ClusterPart['identity'] & { readonly incarnation: number }, node: Node, answerCall: AnswerLinkCall): void
+  open(
+    self: ClusterConfig['identity'] & { readonly incarnation: number },
+    node: Node,
+    answerCall: LinkCallHandler,
+  ): void
   /** Rejects when another node refuses this one permanently. */
   readonly whenRefused: Promise<never>
   refuseDisks?(diskIds: ReadonlySet<DiskId>): void
@@ -107,7 +111,7 @@ export class BrokerNode implements AsyncDisposable {
     this.#meet()
     engine.begin(addresses)
     const whenRefused = peers.whenRefused.catch(async error => {
-      throw error instanceof RefusedDisk ? await engine.noteRefusal(error) : error
+      throw error instanceof RefusedDiskError ? await engine.noteRefusal(error) : error
     })
     await Promise.race([engine.whenRegistered, whenRefused])
     whenRefused.catch(this.#onFatal)

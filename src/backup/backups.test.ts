@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
-import { BackgroundTurns } from '../log/background-pace.ts'
+import { BackgroundIoQueue } from '../log/background-pace.ts'
 import type { FileNow } from '../log/files-now.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { FileSystem } from '../sim/testing/file-system.ts'
-import { Backups, type Moment, type Piece, type Refusal } from './backups.ts'
-import { KeepingDisk, keptFolder } from './keeping-disk.ts'
+import { BackupService, type BackupSnapshot, type Piece, type Refusal } from './backups.ts'
+import { keptFolder, SnapshotDisk } from './keeping-disk.ts'
 
 const log = 'topics/t-0/0.1.log'
 const other = 'topics/t-0/9.2.log'
@@ -14,9 +14,9 @@ const mib = 1 << 20
 
 describe('a backup', () => {
   let files: FileSystem
-  let disk: KeepingDisk
+  let disk: SnapshotDisk
   let clock: ManualClock
-  let backups: Backups
+  let backups: BackupService
   let now: FileNow[]
   let randoms: number
   /** Groups in the journal. */
@@ -28,7 +28,7 @@ describe('a backup', () => {
     files.poke('metadata', Buffer.from('topics'))
     files.poke(log, Buffer.from('records'))
     files.poke(other, Buffer.alloc(30_000))
-    disk = new KeepingDisk(new MemoryDisk({ files }))
+    disk = new SnapshotDisk(new MemoryDisk({ files }))
     clock = new ManualClock()
     randoms = 0
     groups = 0
@@ -36,11 +36,11 @@ describe('a backup', () => {
       { path: log, end: 7, bytes: 7 },
       { path: other, end: null, bytes: 30_000 },
     ]
-    backups = new Backups({
+    backups = new BackupService({
       disk,
       clock,
       random: { bytes: length => Buffer.alloc(length, ++randoms) },
-      turns: new BackgroundTurns(clock, () => groups),
+      turns: new BackgroundIoQueue(clock, () => groups),
       files: () => now,
     })
   })
@@ -51,7 +51,7 @@ describe('a backup', () => {
     return moment
   }
   const refusalOf = (answer: object) => ('refusal' in answer ? (answer as Refusal).refusal : null)
-  const read = async ({ id, files: listed }: Moment, path: string) => {
+  const read = async ({ id, files: listed }: BackupSnapshot, path: string) => {
     const file = listed.findIndex(each => each.path === path)
     const pieces = await backups.read(id, [{ file, position: 0 }])
     assert.ok(!('refusal' in pieces), refusalOf(pieces) ?? '')
@@ -81,11 +81,11 @@ describe('a backup', () => {
     files = new FileSystem({ capacityBytes: 2 * mib })
     files.makeFolder('topics/t-0')
     files.poke(long, Buffer.alloc(1.5 * mib))
-    const turns = new BackgroundTurns(clock, () => groups)
+    const turns = new BackgroundIoQueue(clock, () => groups)
     const random = { bytes: (length: number) => Buffer.alloc(length, ++randoms) }
-    const kept = new KeepingDisk(new MemoryDisk({ files }))
+    const kept = new SnapshotDisk(new MemoryDisk({ files }))
     const all: FileNow[] = [{ path: long, end: null, bytes: 1.5 * mib }]
-    backups = new Backups({ disk: kept, clock, random, turns, files: () => all })
+    backups = new BackupService({ disk: kept, clock, random, turns, files: () => all })
     const { id } = await begin()
     const bytesOf = async () => {
       const pieces = await backups.read(id, [{ file: 0, position: 0 }])

@@ -1,5 +1,5 @@
 /**
- * Backups of a running node: a point-in-time view of its files (a `Moment`), served in pieces. The view equals what a
+ * Backups of a running node: a point-in-time view of its files (a `BackupSnapshot`), served in pieces. The view equals what a
  * power loss at that time would have left on disk. A node that starts from it runs normal crash recovery, and all its
  * partitions, groups and transactions are from the same point in time. A backup does not block writes;
  * `keeping-disk.ts` explains how.
@@ -12,24 +12,24 @@ import { systemCode } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
-import { BackgroundPace, type BackgroundTurns, pieceBytes } from '../log/background-pace.ts'
+import { type BackgroundIoQueue, BackgroundWriteThrottle, pieceBytes } from '../log/background-pace.ts'
 import type { FileNow } from '../log/files-now.ts'
 import { readWholeFile } from '../log/whole-file.ts'
-import type { KeepingDisk } from './keeping-disk.ts'
+import type { SnapshotDisk } from './keeping-disk.ts'
 
 export interface BackupFile extends FileNow {
   /** The file's content at the time of the backup. Set only for files that are replaced as a whole. */
   readonly content?: Buffer
 }
 
-export interface Moment {
+export interface BackupSnapshot {
   readonly id: number
   readonly takenAtMs: number
   readonly files: readonly BackupFile[]
 }
 
 /** A request for one file from `position` onwards. `file` is the index in the backup's file list. */
-export interface Wanted {
+export interface FileReadRequest {
   readonly file: number
   readonly position: number
   /**
@@ -52,16 +52,16 @@ export interface Refusal {
   readonly refusal: string
 }
 
-export interface BackupsParts {
-  readonly disk: KeepingDisk
+export interface BackupServiceDeps {
+  readonly disk: SnapshotDisk
   readonly clock: Clock
   readonly random: Random
-  readonly turns: BackgroundTurns
+  readonly turns: BackgroundIoQueue
   /** Lists the node's files synchronously, so that the list reflects one point in time. */
   readonly files: () => readonly FileNow[]
 }
 
-interface Current extends Moment {
+interface Current extends BackupSnapshot {
   files: readonly BackupFile[]
   usedAtMs: number
   answeredAtMs: number
@@ -84,20 +84,20 @@ const wantedMax = 1_000
 const rootFiles = /^(identity|metadata|checkpoint\.\d+)$/
 const nothing = Buffer.alloc(0)
 
-export class Backups {
-  readonly #parts: BackupsParts
-  readonly #pace: BackgroundPace
+export class BackupService {
+  readonly #parts: BackupServiceDeps
+  readonly #pace: BackgroundWriteThrottle
   #current: Current | null = null
   /** Resolves when the files kept for the previous backup are deleted, which is slow for large files. */
   #released: Promise<void> = Promise.resolve()
   #isBeginning = false
 
-  constructor(parts: BackupsParts) {
+  constructor(parts: BackupServiceDeps) {
     this.#parts = parts
-    this.#pace = new BackgroundPace(parts.clock)
+    this.#pace = new BackgroundWriteThrottle(parts.clock)
   }
 
-  async begin(): Promise<Moment | Refusal> {
+  async begin(): Promise<BackupSnapshot | Refusal> {
     if (this.#isBeginning || this.#current?.lost === null) return { refusal: 'another backup is in progress' }
     this.#isBeginning = true
     try {
@@ -108,7 +108,7 @@ export class Backups {
     }
   }
 
-  async #begin(): Promise<Moment> {
+  async #begin(): Promise<BackupSnapshot> {
     const { disk, clock, random } = this.#parts
     await disk.prepare()
     const { freeBytes } = await disk.space()
@@ -145,7 +145,7 @@ export class Backups {
    * disk. So while producers are writing, responses are smaller, and each is delayed by the time that the client spent
    * on the previous one.
    */
-  async read(id: number, wanted: readonly Wanted[]): Promise<readonly Piece[] | Refusal> {
+  async read(id: number, wanted: readonly FileReadRequest[]): Promise<readonly Piece[] | Refusal> {
     const current = this.#use(id)
     if ('refusal' in current) return current
     const { clock, turns } = this.#parts
@@ -186,7 +186,7 @@ export class Backups {
 
   async #readFile(
     { path, end, content }: BackupFile,
-    wanted: Wanted,
+    wanted: FileReadRequest,
     room: number,
   ): Promise<Omit<Piece, 'file' | 'checksum'>> {
     const { checksumBefore = null } = wanted

@@ -13,7 +13,7 @@ import type { Disk, DiskFile, DiskSpace, OpenMode } from '../io/disk.ts'
 /** Folder that holds removed files until the backup ends. After a kill, the next start cleans it up. */
 export const keptFolder = 'kept'
 
-interface Kept {
+interface KeptFile {
   readonly bytes: number
   /** The file's current path. */
   place: string
@@ -21,7 +21,7 @@ interface Kept {
   moving: Promise<void> | null
 }
 
-export interface Keeping {
+export interface KeepOptions {
   /** The files to keep: size by path. */
   readonly files: ReadonlyMap<string, number>
   /** Limit on the total size of files that were removed but are still kept. */
@@ -30,10 +30,10 @@ export interface Keeping {
   readonly onLost: (why: string) => void
 }
 
-export class KeepingDisk implements Disk {
+export class SnapshotDisk implements Disk {
   readonly #disk: Disk
-  readonly #kept = new Map<string, Kept>()
-  #keeping: Keeping | null = null
+  readonly #kept = new Map<string, KeptFile>()
+  #keeping: KeepOptions | null = null
   #goneBytes = 0
   #places = 0
   /** Set while the files at the top of the data directory are being read. Changes to them wait for it. */
@@ -49,7 +49,7 @@ export class KeepingDisk implements Disk {
   }
 
   /** Starts keeping the given files. The caller must list them and call this without an `await` in between. */
-  keep(keeping: Keeping): void {
+  keep(keeping: KeepOptions): void {
     this.#kept.clear()
     this.#keeping = keeping
     this.#goneBytes = 0
@@ -148,7 +148,7 @@ export class KeepingDisk implements Disk {
     return this.#reading === null || path.includes('/') ? task() : this.#reading.then(task)
   }
 
-  async #move(path: string, kept: Kept): Promise<void> {
+  async #move(path: string, kept: KeptFile): Promise<void> {
     const place = `${keptFolder}/${++this.#places}`
     const keeping = this.#keeping
     try {

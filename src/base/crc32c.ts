@@ -15,7 +15,7 @@ let crc32cLong: Crc32c = nativeCrc32c() ?? crc32cShort
 export type Crc32c = (bytes: Uint8Array, previous: number) => number
 
 /** Installs a faster CRC-32C routine for long input. The caller must have tested it on this machine. */
-export function sumLongWith(routine: Crc32c): void {
+export function setLongCrc32c(routine: Crc32c): void {
   crc32cLong = routine
 }
 
@@ -52,14 +52,14 @@ function buildTables(): Uint32Array[] {
  * Returns the checksum of `bytes`, continuing from `previous` (the checksum of the preceding bytes, or 0 at the start).
  */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
-  return crc32cOfStretch(bytes, 0, bytes.length, previous)
+  return crc32cOfRange(bytes, 0, bytes.length, previous)
 }
 
 /**
  * Like `crc32c`, for the range `[from, to)` of `bytes`. For a header, creating a view would take longer than the
  * checksum itself.
  */
-export function crc32cOfStretch(bytes: Uint8Array, from: number, to: number, previous = 0): number {
+export function crc32cOfRange(bytes: Uint8Array, from: number, to: number, previous = 0): number {
   const end = Math.min(to, bytes.length)
   if (end - from <= shortInputBytesMax) return sumShort(bytes, from, end, previous)
   return crc32cLong(from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end), previous)

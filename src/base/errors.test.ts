@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isDiskFull, isPassing, systemCode, TidelogError } from './errors.ts'
+import { isDiskFull, isTransient, systemCode, TidelogError } from './errors.ts'
 
 /** As Node makes them of what libuv has no name for. */
 function unnamed(errno: number): Error {
@@ -12,10 +12,10 @@ test('a quota that is used up is a full disk, though Node has no name for it', (
   // Linux; macOS and the BSDs.
   for (const errno of [-122, -69]) {
     assert.equal(systemCode(unnamed(errno)), 'EDQUOT')
-    assert.ok(isDiskFull(unnamed(errno)) && isPassing(unnamed(errno)))
+    assert.ok(isDiskFull(unnamed(errno)) && isTransient(unnamed(errno)))
   }
   assert.equal(systemCode(unnamed(-9999)), null)
-  assert.ok(!isPassing(unnamed(-9999)))
+  assert.ok(!isTransient(unnamed(-9999)))
 })
 
 test('codes of this program are not those of the system', () => {

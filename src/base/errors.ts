@@ -100,7 +100,7 @@ export function systemCode(error: unknown): string | null {
  * Whether a failed system call may succeed on a retry: the disk is full, file descriptors ran out, or an I/O error
  * occurred that may not recur.
  */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   const code = systemCode(error)
   return isDiskFull(error) || code === 'EMFILE' || code === 'ENFILE' || code === 'EIO'
 }

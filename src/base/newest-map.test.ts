@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NewestMap } from './newest-map.ts'
+import { BoundedMap } from './newest-map.ts'
 
 test('past its bound it forgets what was set longest ago', () => {
-  const map = new NewestMap<string, number>(2)
+  const map = new BoundedMap<string, number>(2)
   map.set('a', 1)
   map.set('b', 2)
   map.set('a', 3)

@@ -1,5 +1,5 @@
 /** A map with a size limit. Above the limit, the least recently set entry is evicted. */
-export class NewestMap<Key, Value> {
+export class BoundedMap<Key, Value> {
   readonly #entries = new Map<Key, Value>()
   readonly #entriesMax: number
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Opened } from './opened.ts'
+import { ResourceStack } from './opened.ts'
 
 describe('what was opened', () => {
   it('is closed in the reverse order, whatever fails, and by its last owner only', async () => {
     const closed: string[] = []
-    const opened = new Opened()
+    const opened = new ResourceStack()
     opened.defer(() => closed.push('first'))
     opened.defer(async () => closed.push('second'))
     opened.defer(() => {

@@ -2,7 +2,7 @@
  * A stack of opened resources that are closed in reverse order. It implements the subset of `AsyncDisposableStack` that
  * tidelog needs, because Node 22 lacks that class.
  */
-export class Opened implements AsyncDisposable {
+export class ResourceStack implements AsyncDisposable {
   #closers: (() => unknown)[] = []
 
   /** Registers a function to call on disposal. */
@@ -11,8 +11,8 @@ export class Opened implements AsyncDisposable {
   }
 
   /** Transfers all resources to a new stack and leaves this one empty. */
-  move(): Opened {
-    const moved = new Opened()
+  move(): ResourceStack {
+    const moved = new ResourceStack()
     moved.#closers = this.#closers
     this.#closers = []
     return moved

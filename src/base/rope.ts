@@ -4,7 +4,7 @@
  *
  * The list is immutable. The single owner of an append may overwrite the bytes in place.
  */
-import { crc32cOfStretch } from './crc32c.ts'
+import { crc32cOfRange } from './crc32c.ts'
 import { invariant } from './invariant.ts'
 
 export interface Rope {
@@ -103,7 +103,7 @@ export function crc32cOfRope(rope: Rope, from: number, to: number, previous = 0)
   for (const chunk of rope.chunks) {
     const end = start + chunk.length
     if (start >= to) break
-    if (end > from) crc = crc32cOfStretch(chunk, Math.max(from - start, 0), to - start, crc)
+    if (end > from) crc = crc32cOfRange(chunk, Math.max(from - start, 0), to - start, crc)
     start = end
   }
   return crc

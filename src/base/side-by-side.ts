@@ -2,7 +2,7 @@
  * Runs `work` on every item, at most `count` at a time. Rejects with the first error; the remaining work then
  * continues, and its results are ignored.
  */
-export async function sideBySide<T>(
+export async function forEachConcurrently<T>(
   count: number,
   all: Iterable<T>,
   work: (one: T) => Promise<unknown>,

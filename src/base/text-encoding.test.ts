@@ -1,7 +1,7 @@
 /** The same text, however an editor saved it and however its bytes come. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { NotUtf16, Utf8Decoder } from './text-encoding.ts'
+import { InvalidUtf16Error, Utf8Decoder } from './text-encoding.ts'
 
 function decoded(bytes: Buffer, size = bytes.length): string {
   const decoder = new Utf8Decoder()
@@ -43,7 +43,7 @@ describe('text', () => {
   })
 
   it('that is no UTF-16 though it begins so is told apart', () => {
-    assert.throws(() => decoded(Buffer.from([0xff, 0xfe, 0x41, 0x00, 0x00, 0xdc, 0x41, 0x00])), NotUtf16)
-    assert.throws(() => decoded(Buffer.from([0xff, 0xfe, 0x41, 0x00, 0x41])), NotUtf16, 'half a character')
+    assert.throws(() => decoded(Buffer.from([0xff, 0xfe, 0x41, 0x00, 0x00, 0xdc, 0x41, 0x00])), InvalidUtf16Error)
+    assert.throws(() => decoded(Buffer.from([0xff, 0xfe, 0x41, 0x00, 0x41])), InvalidUtf16Error, 'half a character')
   })
 })

@@ -33,8 +33,8 @@ export function textEncodingOf(text: Uint8Array): { readonly encoding: TextEncod
 }
 
 /** Thrown for input that starts as UTF-16 but is not valid UTF-16. */
-export class NotUtf16 extends Error {
-  override readonly name = 'NotUtf16'
+export class InvalidUtf16Error extends Error {
+  override readonly name = 'InvalidUtf16Error'
 }
 
 /** Streaming converter to UTF-8. Input that is detected as UTF-8 passes through without validation. */
@@ -70,7 +70,7 @@ export class Utf8Decoder {
     try {
       return Buffer.from(this.#decoder.decode(chunk, { stream: !isLast }))
     } catch (cause) {
-      throw new NotUtf16('it starts as UTF-16 but is not valid UTF-16', { cause })
+      throw new InvalidUtf16Error('it starts as UTF-16 but is not valid UTF-16', { cause })
     }
   }
 }

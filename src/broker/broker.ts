@@ -7,7 +7,7 @@ import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ConnectionQuotas, connectionQuotas } from '../config/dynamic-configs.ts'
 import type { GroupCoordinator } from '../coordinator/groups/coordinator.ts'
 import type { RoutedQueueStore } from '../coordinator/queues/routed-queue-store.ts'
-import type { LeftOpen } from '../coordinator/transactions/dangling-transactions.ts'
+import type { DanglingTransactions } from '../coordinator/transactions/dangling-transactions.ts'
 import type { HangingTransactions } from '../coordinator/transactions/hanging-transactions.ts'
 import { within } from '../engine/api/deadline.ts'
 import { isFatal, isUndecided } from '../engine/api/faults.ts'
@@ -19,21 +19,21 @@ import { ProtocolError } from '../wire/protocol-error.ts'
 import type { SentRope } from '../wire/records-in-file.ts'
 import type { Access } from './access/api-permissions.ts'
 import type { ClientQuotas } from './access/client-quotas.ts'
-import type { Activity } from './activity/activity.ts'
-import { Door, type DoorParts } from './gateway/gateway.ts'
-import { Overview, type OverviewParts } from './gateway/overview.ts'
+import type { ClusterActivity } from './activity/activity.ts'
+import { Gateway, type GatewayDeps } from './gateway/gateway.ts'
+import { BrokerOverview, type BrokerOverviewDeps } from './gateway/overview.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import { backupHandlers } from './internal/backups.ts'
 import type { NodeQueues } from './queues/node-queues.ts'
-import type { RecordTimes } from './records/record-times.ts'
+import type { RecordTimestampCache } from './records/record-times.ts'
 import type { Relay } from './relay/relay.ts'
-import type { TopicNews } from './request/catch-up.ts'
+import type { MetadataCatchUp } from './request/catch-up.ts'
 import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
-import type { Answer, Handler } from './request/handler.ts'
+import type { Handler, HandlerResponse } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
-import type { TakeServer } from './text/take-server.ts'
+import type { CursorServer } from './text/take-server.ts'
 
 /**
  * Upper limit on how long a request waits, whatever timeout it states. Group members that wait for a rebalance are
@@ -47,7 +47,7 @@ const requestMsMax = 300_000
 const handOnMsMax = 2_000
 
 /** An encoded response, including its length prefix. */
-export interface AnswerFrame extends SentRope {
+export interface ResponseFrame extends SentRope {
   /**
    * Call once when the bytes have been sent or will never be sent, so that the log can reuse their memory. If it is not
    * called, the memory is merely garbage-collected, but files that the response refers to stay open.
@@ -60,7 +60,7 @@ export interface AnswerFrame extends SentRope {
 /** What `assembly/broker.ts` builds for a broker. */
 export interface BrokerDeps {
   /** Dependencies for requests that bypass ACLs: those from other nodes and from the embedding program. */
-  readonly parts: DoorParts & OverviewParts
+  readonly parts: GatewayDeps & BrokerOverviewDeps
   /** The handlers of Kafka's APIs, by API key. */
   readonly handlers: ReadonlyMap<number, Handler>
   /** Handlers of the command line's own APIs, which are not advertised to clients. */
@@ -69,17 +69,17 @@ export interface BrokerDeps {
   readonly peerHandlers: ReadonlyMap<number, Handler>
   readonly relay: Relay | null
   readonly queues: NodeQueues
-  readonly activity: Activity
+  readonly activity: ClusterActivity
   readonly quotas: ClientQuotas
   readonly accessFrom: (clientHost: string, alias?: string) => Access
-  readonly recordTimes: RecordTimes
-  readonly news: TopicNews
+  readonly recordTimes: RecordTimestampCache
+  readonly news: MetadataCatchUp
   /**
    * Serves the text protocol's cursors in a cluster. Null on a standalone broker, where the text service holds the
    * cursors.
    */
-  readonly takes: TakeServer | null
-  readonly leftOpen: LeftOpen
+  readonly takes: CursorServer | null
+  readonly leftOpen: DanglingTransactions
   readonly hanging: HangingTransactions
   readonly intercept: Intercept | null
   readonly onFault: (error: unknown, request: RequestFacts) => void
@@ -97,11 +97,11 @@ export class Broker implements AsyncDisposable {
   /** Null on a standalone node. */
   readonly relay: Relay | null
   readonly queues: NodeQueues
-  readonly activity: Activity
+  readonly activity: ClusterActivity
   readonly #deps: BrokerDeps
   readonly #parts: BrokerDeps['parts']
   readonly #quotas: ClientQuotas
-  readonly #partsOf = new WeakMap<ConnectionContext, DoorParts>()
+  readonly #partsOf = new WeakMap<ConnectionContext, GatewayDeps>()
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps
@@ -116,16 +116,16 @@ export class Broker implements AsyncDisposable {
    * Returns a gateway for a client that does not use the Kafka protocol. ACLs and quotas apply to `principal` and
    * `clientHost`.
    */
-  door(principal: string, clientHost = '', alias?: string): Door {
-    return new Door(
+  door(principal: string, clientHost = '', alias?: string): Gateway {
+    return new Gateway(
       { ...this.#parts, access: this.#deps.accessFrom(clientHost, alias), quotas: this.#quotas, alias },
       principal,
     )
   }
 
   /** Returns a gateway for the embedding program. ACLs and quotas do not apply. */
-  ownDoor(principal: string): Door {
-    return new Door(this.#parts, principal)
+  ownDoor(principal: string): Gateway {
+    return new Gateway(this.#parts, principal)
   }
 
   /** The coordinator of this node's groups, for simulated clients that call it as the handlers do. */
@@ -152,8 +152,8 @@ export class Broker implements AsyncDisposable {
    * Returns a view of the broker's state for operators and monitoring, filtered by the ACLs for `principal` and
    * `clientHost`.
    */
-  overview(principal: string, clientHost = '', alias?: string): Overview {
-    return new Overview(
+  overview(principal: string, clientHost = '', alias?: string): BrokerOverview {
+    return new BrokerOverview(
       { ...this.#parts, access: this.#deps.accessFrom(clientHost, alias) },
       this.#deps.recordTimes,
       principal,
@@ -161,8 +161,8 @@ export class Broker implements AsyncDisposable {
   }
 
   /** Returns the view of the broker's state without ACL filtering, for example for metrics. */
-  ownOverview(): Overview {
-    return new Overview(this.#parts, this.#deps.recordTimes, peerConnection.principal)
+  ownOverview(): BrokerOverview {
+    return new BrokerOverview(this.#parts, this.#deps.recordTimes, peerConnection.principal)
   }
 
   /**
@@ -224,7 +224,7 @@ export class Broker implements AsyncDisposable {
    * A rejection with `ProtocolError` only closes the connection. Any other rejection is an invariant violation or a
    * disk failure, and the process must stop.
    */
-  async handle(frame: ArrivedFrame, connection: ConnectionContext): Promise<AnswerFrame | null> {
+  async handle(frame: ArrivedFrame, connection: ConnectionContext): Promise<ResponseFrame | null> {
     const { apiKey, apiVersion: version, correlationId } = peekRequest(frame)
     const forPeers = connection === peerConnection ? this.#deps.peerHandlers.get(apiKey) : undefined
     const handler =
@@ -236,7 +236,7 @@ export class Broker implements AsyncDisposable {
     const beganMs = this.#parts.clock.monotonicMs()
     const context = this.#contextOf(header, connection, beganMs, frame.release)
     let busyMs = 0
-    const encode = (answer: Answer<Api>) => {
+    const encode = (answer: HandlerResponse<Api>) => {
       this.requests.note(api, answer, this.#parts.clock.monotonicMs() - beganMs)
       const plain = answer === null ? null : encodeResponse(api, version, correlationId, answer)
       const hasQuota = this.#quotas.isOn && isOfClient(connection)
@@ -278,7 +278,7 @@ export class Broker implements AsyncDisposable {
    * Handles a request from another node (`Calls` in `io/network.ts`). Neither the request nor the response has a length
    * prefix.
    */
-  async handlePeer(frame: ArrivedFrame, connection = peerConnection): Promise<AnswerFrame | null> {
+  async handlePeer(frame: ArrivedFrame, connection = peerConnection): Promise<ResponseFrame | null> {
     const answer = await this.handle(frame, connection)
     if (answer === null) return null
     const { release } = answer
@@ -287,7 +287,7 @@ export class Broker implements AsyncDisposable {
   }
 
   /** Returns the handler dependencies for a connection, with its own authorizer, which caches ACL decisions. */
-  #partsFor(connection: ConnectionContext): DoorParts {
+  #partsFor(connection: ConnectionContext): GatewayDeps {
     if (connection === peerConnection) return this.#parts
     const before = this.#partsOf.get(connection)
     if (before !== undefined) return before
@@ -324,7 +324,7 @@ async function meet(
   handler: Handler,
   body: Parameters<Handler['handle']>[0],
   context: RequestContext,
-): Promise<Answer<Api>> {
+): Promise<HandlerResponse<Api>> {
   const met = verdict instanceof Promise ? await verdict : verdict
   if (met === null) return handler.handle(body, context)
   if (met.do === 'drop') throw new ProtocolError(`${handler.api.name} is dropped by an injected fault`)
@@ -334,7 +334,7 @@ async function meet(
   return answer
 }
 
-function withReleases(answer: SentRope, releases: readonly (() => void)[]): AnswerFrame {
+function withReleases(answer: SentRope, releases: readonly (() => void)[]): ResponseFrame {
   if (releases.length === 0) return answer
   const release = () => {
     for (const one of releases) one()

@@ -6,7 +6,7 @@ import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { brokerConfigs, topicSettings } from '../config/configs.ts'
-import { look } from '../engine/partition/record-validation.ts'
+import { validateRecords } from '../engine/partition/record-validation.ts'
 import type { Compute } from '../io/compute.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
@@ -23,7 +23,7 @@ const bytes = buildBatch([{ key: 'k', value: 'v', timestampMs: 1 }], {
 
 async function lookFor(configs: Readonly<Record<string, string>>) {
   const settings = topicSettings(brokerConfigs(), new Map(Object.entries(configs)))
-  return look({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, settings, nowMs, compute)
+  return validateRecords({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, settings, nowMs, compute)
 }
 
 describe('a codec that is not installed', () => {

@@ -4,9 +4,9 @@
  * functions only decide, and `writer.ts` acts.
  */
 import type { NewBatch, SegmentLimits } from './events.ts'
-import { type Chain, isAlone, isDue, type Progress, type Turn, type Writer } from './state.ts'
+import { type Chain, hasNoRemoteReplicas, isDue, type Progress, type StepContext, type Writer } from './state.ts'
 
-type View = Pick<Turn, 'chain' | 'store'>
+type View = Pick<StepContext, 'chain' | 'store'>
 
 export function uncommittedBytes(writer: Writer): number {
   const first = writer.entries[writer.committed]
@@ -16,7 +16,7 @@ export function uncommittedBytes(writer: Writer): number {
 
 /** Whether fewer replicas are responding than a commit needs. */
 export function isStuck(chain: Chain, writer: Writer): boolean {
-  if (isAlone(writer)) return false
+  if (hasNoRemoteReplicas(writer)) return false
   const { replicas, ackQuorum, next } = writer
   let answering = 0
   for (const { state, durableEnd, progressMs } of replicas) {
@@ -50,7 +50,7 @@ function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, byte
   if (own === 0) return true
   const { uncommittedBytes: all, stuckBytes, settings } = chain
   const fits = own + bytes <= settings.uncommittedBytesMax
-  if (isAlone(writer)) return fits
+  if (hasNoRemoteReplicas(writer)) return fits
   const { stuckBytesMax } = store
   const isSilent = isStuck(chain, writer)
   if (isSilent && isShort) return true

@@ -6,13 +6,13 @@
 import type { Offset } from '../base/ids.ts'
 import { noteBatch, type ProducerState, putProducer } from '../log/producers.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
-import { isSealedInEarlierLife, noteCommit, sequenced, tableOf } from './replica.ts'
+import { isSealedInEarlierGeneration, noteCommit, sequenced, tableOf } from './replica.ts'
 import { hasChecksum, type Segment } from './segment.ts'
-import { type LocalSegment, postpone, send, type Turn, write } from './state.ts'
+import { type LocalSegment, postpone, type StepContext, send, write } from './state.ts'
 import { type Later, later } from './store.ts'
 
 /** Seals the replica if its checksum matches the segment's metadata, and marks it as damaged otherwise. */
-export function verifyAndSeal(turn: Turn, local: LocalSegment, segment: Segment): 'sealed' | 'damaged' | Later {
+export function verifyAndSeal(turn: StepContext, local: LocalSegment, segment: Segment): 'sealed' | 'damaged' | Later {
   const end = segment.end as Offset
   const facts = checksumAt(turn, local, end)
   if (facts === later) return later
@@ -33,12 +33,12 @@ export function verifyAndSeal(turn: Turn, local: LocalSegment, segment: Segment)
   return 'sealed'
 }
 
-function checksumAt({ store }: Turn, { id, base, proposed }: LocalSegment, end: Offset) {
+function checksumAt({ store }: StepContext, { id, base, proposed }: LocalSegment, end: Offset) {
   if (end === base) return { checksum: 0 }
   return proposed?.end === end ? proposed : store.summary(id, end)
 }
 
-export function truncate(turn: Turn, local: LocalSegment, end: Offset): void {
+export function truncate(turn: StepContext, local: LocalSegment, end: Offset): void {
   write(turn, { kind: 'truncate', segment: local.id, end })
   local.end = end
   local.durableEnd = Math.min(local.durableEnd, end) as Offset
@@ -59,7 +59,7 @@ function takeBack(local: LocalSegment): void {
  * Returns the producer state after `batches`, which start at a segment's base. For stores that do not keep that state
  * themselves.
  */
-export function producersBehind(
+export function producersAfter(
   atBase: readonly ProducerState[] | null,
   batches: readonly Batch[],
   nowMs: number,
@@ -72,7 +72,10 @@ export function producersBehind(
 }
 
 /** Returns the producer state at the end of a sealed replica, or null if this node does not have it. */
-export function producersAtEnd({ chain, store }: Turn, local: LocalSegment): readonly ProducerState[] | null | Later {
+export function producersAtEnd(
+  { chain, store }: StepContext,
+  local: LocalSegment,
+): readonly ProducerState[] | null | Later {
   if (local.sealedEnd === null) return null
   if (local.producers === null) {
     const producers = store.producersAtEnd(local.id, local.sealedEnd, chain.wallMs)
@@ -82,7 +85,7 @@ export function producersAtEnd({ chain, store }: Turn, local: LocalSegment): rea
   return [...local.producers.values()]
 }
 
-export function onProducers(turn: Turn, from: Peer, message: MessageOf<'producers'>): void {
+export function onProducers(turn: StepContext, from: Peer, message: MessageOf<'producers'>): void {
   const { segment } = message
   const local = turn.chain.segments.get(segment)
   if (local === undefined) return
@@ -98,7 +101,7 @@ export function onProducers(turn: Turn, from: Peer, message: MessageOf<'producer
 /**
  * Serves batches of a sealed replica or, to the recoverer whose fence it holds, the synced batches of an unsealed one.
  */
-export function onRead(turn: Turn, asker: Peer, message: MessageOf<'read'>): void {
+export function onRead(turn: StepContext, asker: Peer, message: MessageOf<'read'>): void {
   const { segment, epoch, from, bytesMax } = message
   const local = turn.chain.segments.get(segment)
   const end = local === undefined ? null : givableEnd(turn, local, epoch)
@@ -121,18 +124,18 @@ export function onRead(turn: Turn, asker: Peer, message: MessageOf<'read'>): voi
   send(turn, asker.nodeId, 'data', { type: 'readReply', segment, epoch, from, batches, producers })
 }
 
-function producersAtBase({ store }: Turn, local: LocalSegment): readonly ProducerState[] | null | Later {
+function producersAtBase({ store }: StepContext, local: LocalSegment): readonly ProducerState[] | null | Later {
   if (local.producersAtBase !== null || local.sealedEnd === null) return local.producersAtBase
   return store.producersAtBase(local.id)
 }
 
-function givableEnd({ chain }: Turn, local: LocalSegment, epoch: number | null): Offset | null {
-  if (epoch === null || isSealedInEarlierLife(chain, local)) return local.sealedEnd
+function givableEnd({ chain }: StepContext, local: LocalSegment, epoch: number | null): Offset | null {
+  if (epoch === null || isSealedInEarlierGeneration(chain, local)) return local.sealedEnd
   const isFencedSo = local.fenceEpoch === epoch && local.durableFence === epoch
   return isFencedSo && local.standing === 'clean' ? local.syncedEnd : null
 }
 
-export function onSummary(turn: Turn, asker: Peer, message: MessageOf<'summary'>): void {
+export function onSummary(turn: StepContext, asker: Peer, message: MessageOf<'summary'>): void {
   const { segment, epoch, end } = message
   const local = turn.chain.segments.get(segment)
   const held = local === undefined ? null : givableEnd(turn, local, epoch)

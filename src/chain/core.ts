@@ -57,7 +57,15 @@ import {
 import { partitionKey } from './segment.ts'
 import { type ChainSettings, defaultChainSettings } from './settings.ts'
 import { isSound } from './soundness.ts'
-import { type Chain, isAlone, isDue, type LocalSegment, type Proposal, type Turn, type Writer } from './state.ts'
+import {
+  type Chain,
+  hasNoRemoteReplicas,
+  isDue,
+  type LocalSegment,
+  type Proposal,
+  type StepContext,
+  type Writer,
+} from './state.ts'
 import type { SegmentStore } from './store.ts'
 import {
   isWaiting,
@@ -79,10 +87,10 @@ export {
   commitAsWriter,
   endOf,
   forgetProducers,
-  foundAlone,
   highWatermark,
   logEnd,
   needsTicks,
+  partitionsWithoutMetadata,
   producerOf,
   producersOf,
   type ReadLimit,
@@ -153,11 +161,11 @@ export function createChain({ self, settings, restored, mayHaveLost, isRestored,
 }
 
 function adopt(chain: Chain, copy: RestoredSegment): void {
-  chain.segments.set(copy.segment, restoredCopy(copy))
+  chain.segments.set(copy.segment, restoredReplica(copy))
   stateOf(chain, copy.partition).copies.add(copy.segment)
 }
 
-function restoredCopy(restored: RestoredSegment): LocalSegment {
+function restoredReplica(restored: RestoredSegment): LocalSegment {
   const { partition, segment, base, epoch, fenceEpoch, end, sealedEnd, producersAtBase, bytes, producers } = restored
   const { standing, isUnsynced = false, commit = base } = restored
   return {
@@ -193,14 +201,14 @@ function restoredCopy(restored: RestoredSegment): LocalSegment {
 /** Advances the state by one event. The effects are to be performed in order. */
 export function step(chain: Chain, event: ChainEvent, store: SegmentStore): ChainEffect[] {
   if (chain.halted !== null) return []
-  const turn: Turn = { chain, store, effects: [], own: [] }
+  const turn: StepContext = { chain, store, effects: [], own: [] }
   onEvent(turn, event)
   // Process the messages that this node sent to itself. The list can grow during the loop.
   for (let i = 0; i < turn.own.length && chain.halted === null; i++) onMessage(turn, chain.self, turn.own[i]!)
   return turn.effects
 }
 
-function onEvent(turn: Turn, event: ChainEvent): void {
+function onEvent(turn: StepContext, event: ChainEvent): void {
   switch (event.type) {
     case 'produce':
       onProduce(turn, event)
@@ -277,7 +285,7 @@ function isFromNow(chain: Chain, from: Peer): boolean {
   return true
 }
 
-function onMessage(turn: Turn, from: Peer, message: ChainMessage): void {
+function onMessage(turn: StepContext, from: Peer, message: ChainMessage): void {
   switch (message.type) {
     case 'append':
       onAppend(turn, from, message)
@@ -338,13 +346,13 @@ function onMessage(turn: Turn, from: Peer, message: ChainMessage): void {
   }
 }
 
-function resumeRollOf(turn: Turn, segment: SegmentId): void {
+function resumeRollOf(turn: StepContext, segment: SegmentId): void {
   const writer = turn.chain.writers.get(segment)
   if (writer !== undefined) resumeRoll(turn, writer)
 }
 
 /** Resumes all work that was waiting for the store to load data of the segment. */
-function onLoaded(turn: Turn, segment: SegmentId): void {
+function onLoaded(turn: StepContext, segment: SegmentId): void {
   const { chain } = turn
   const ready = chain.postponed.filter(({ message }) => message.segment === segment)
   chain.postponed.splice(0, chain.postponed.length, ...chain.postponed.filter(each => !ready.includes(each)))
@@ -364,14 +372,14 @@ function onLoaded(turn: Turn, segment: SegmentId): void {
 }
 
 /** Stops the writer if a recovery has fenced the writer's own replica. */
-function stopIfFenced(turn: Turn, segment: SegmentId): void {
+function stopIfFenced(turn: StepContext, segment: SegmentId): void {
   const writer = turn.chain.writers.get(segment)
   if (writer === undefined) return
   const fenceEpoch = turn.chain.segments.get(segment)?.fenceEpoch ?? 0
   onWriterFenced(turn, segment, writer.epoch, fenceEpoch)
 }
 
-function onWritten(turn: Turn, write: number): void {
+function onWritten(turn: StepContext, write: number): void {
   const { segments } = turn.chain
   for (const done of onDurable(turn, write)) {
     if (done.kind === 'drop') onDropped(turn, done.segment)
@@ -388,7 +396,7 @@ function onWritten(turn: Turn, write: number): void {
  * Routes a proposal's outcome to the operation that waits for it. An outcome that arrives after the operation has ended
  * is ignored.
  */
-function onOutcome(turn: Turn, proposal: number, outcome: ProposalOutcome): void {
+function onOutcome(turn: StepContext, proposal: number, outcome: ProposalOutcome): void {
   const { undecided, writers, recoveries, repairs, removals } = turn.chain
   const segment = undecided.get(proposal)
   if (segment === undefined) return
@@ -407,7 +415,7 @@ function onOutcome(turn: Turn, proposal: number, outcome: ProposalOutcome): void
   if (removal !== undefined && isFor(removal.proposal)) onRemovalOutcome(turn, removal, outcome)
 }
 
-function onTick(turn: Turn, nowMs: number): void {
+function onTick(turn: StepContext, nowMs: number): void {
   const { chain } = turn
   const passedMs = nowMs - chain.nowMs
   if (!Number.isFinite(passedMs) || passedMs < 0) return
@@ -440,13 +448,13 @@ function onTick(turn: Turn, nowMs: number): void {
 
 function count(chain: Chain, writer: Writer): void {
   chain.heldBytes += writer.bufferBytes
-  if (isAlone(writer)) return
+  if (hasNoRemoteReplicas(writer)) return
   const bytes = uncommittedBytes(writer)
   chain.uncommittedBytes += bytes
   if (isStuck(chain, writer)) chain.stuckBytes += bytes
 }
 
-function onLease(turn: Turn, untilMs: number): void {
+function onLease(turn: StepContext, untilMs: number): void {
   const { chain } = turn
   chain.leaseUntilMs = untilMs
   if (!chain.isCurrent) {
@@ -459,7 +467,7 @@ function onLease(turn: Turn, untilMs: number): void {
   }
 }
 
-function onPlaced(turn: Turn, event: Extract<ChainEvent, { type: 'placement' }>): void {
+function onPlaced(turn: StepContext, event: Extract<ChainEvent, { type: 'placement' }>): void {
   const state = turn.chain.partitions.get(partitionKey(event.partition))
   const writer = state?.writing == null ? undefined : turn.chain.writers.get(state.writing)
   if (state === undefined || writer === undefined || writer.phase === 'stopped') return
@@ -467,7 +475,7 @@ function onPlaced(turn: Turn, event: Extract<ChainEvent, { type: 'placement' }>)
   onPlacement(turn, writer, event)
 }
 
-function onPeerDown(turn: Turn, nodeId: Peer['nodeId']): void {
+function onPeerDown(turn: StepContext, nodeId: Peer['nodeId']): void {
   const { chain } = turn
   const known = chain.peers.get(nodeId)
   if (known !== undefined) known.isDown = true
@@ -478,7 +486,7 @@ function onPeerDown(turn: Turn, nodeId: Peer['nodeId']): void {
   }
 }
 
-function onPeerUp(turn: Turn, peer: Peer): void {
+function onPeerUp(turn: StepContext, peer: Peer): void {
   const { chain } = turn
   const { nodeId, diskId, incarnation } = peer
   const known = chain.peers.get(nodeId)
@@ -487,7 +495,7 @@ function onPeerUp(turn: Turn, peer: Peer): void {
   for (const writer of chain.writers.values()) onReplicaUp(turn, writer, peer)
 }
 
-function onReplicaUp(turn: Turn, writer: Writer, { nodeId, diskId }: Peer): void {
+function onReplicaUp(turn: StepContext, writer: Writer, { nodeId, diskId }: Peer): void {
   const progress = writer.replicas.find(replica => replica.nodeId === nodeId)
   if (progress === undefined || writer.phase === 'stopped') return
   if (progress.diskId !== diskId) loseReplica(turn, writer, progress, 'unfit')

@@ -3,7 +3,7 @@
  * and the fields that the chain needs are read back from their headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { betweenNodes, type Kinds, kind, placeIn, UnionCodec, wordAt } from '../wire/kinds.ts'
+import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, UnionCodec } from '../wire/kinds.ts'
 import {
   array,
   bool,
@@ -19,7 +19,7 @@ import {
   uint32,
   uuid,
 } from '../wire/messages/schema.ts'
-import type { ChainMessage, Standing, Unfit } from './messages.ts'
+import type { ChainMessage, ReplicaCondition, Unfit } from './messages.ts'
 import { batchOf, payloadOf } from './payload.ts'
 
 const segmentId = int64 as Type<SegmentId>
@@ -40,7 +40,7 @@ const producers = nullableArray(
 
 /** On the wire, a value is encoded as its index in these lists. */
 const reasons: readonly Unfit[] = ['dirty', 'damaged', 'stranger']
-const standings: readonly Standing[] = ['clean', ...reasons]
+const standings: readonly ReplicaCondition[] = ['clean', ...reasons]
 
 const named = (name: string) => ({ ...betweenNodes, name }) as const
 const ofSegment = { segment: segmentId, epoch: int64 }
@@ -75,8 +75,8 @@ const kinds: Kinds<ChainMessage> = {
   unfit: kind(
     36,
     message({ ...named('ChainUnfit'), body: { ...ofSegment, reason: int8 } }),
-    ({ reason, ...row }) => ({ ...row, reason: placeIn(reasons, reason) }),
-    ({ reason, ...row }) => ({ ...row, reason: wordAt(reasons, reason) }),
+    ({ reason, ...row }) => ({ ...row, reason: enumIndexOf(reasons, reason) }),
+    ({ reason, ...row }) => ({ ...row, reason: enumValueAt(reasons, reason) }),
   ),
   commits: kind(
     37,
@@ -89,8 +89,8 @@ const kinds: Kinds<ChainMessage> = {
   fenceReply: kind(
     39,
     message({ ...named('ChainFenceReply'), body: { ...ofSegment, standing: int8, end: offset, commit: offset } }),
-    ({ standing, ...row }) => ({ ...row, standing: placeIn(standings, standing) }),
-    ({ standing, ...row }) => ({ ...row, standing: wordAt(standings, standing) }),
+    ({ standing, ...row }) => ({ ...row, standing: enumIndexOf(standings, standing) }),
+    ({ standing, ...row }) => ({ ...row, standing: enumValueAt(standings, standing) }),
   ),
   recoveryAppend: kind(
     40,

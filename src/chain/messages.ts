@@ -77,7 +77,7 @@ export type ChainMessage =
       readonly type: 'fenceReply'
       readonly segment: SegmentId
       readonly epoch: number
-      readonly standing: Standing
+      readonly standing: ReplicaCondition
       readonly end: Offset
       /** The highest commit offset that the replica has learned. */
       readonly commit: Offset
@@ -158,4 +158,4 @@ export type MessageOf<Type extends ChainMessage['type']> = Extract<ChainMessage,
 export type Unfit = 'dirty' | 'damaged' | 'stranger'
 
 /** A replica's condition. `clean` means that its `end` covers everything that this disk has ever acknowledged. */
-export type Standing = 'clean' | Unfit
+export type ReplicaCondition = 'clean' | Unfit

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import type { LeaderEpoch } from '../base/ids.ts'
 import type { NewBatch, ProduceResult } from './events.ts'
 import { roleOf } from './queries.ts'
-import { leaderEpochsOfLife } from './segment.ts'
+import { leaderEpochsPerGeneration } from './segment.ts'
 import { partition, ScriptWorld } from './testing/script-world.ts'
 
 const sent = (baseSequence: number): NewBatch => {
@@ -51,7 +51,7 @@ class Lives {
   begin(): void {
     const { record, versions } = this.world
     assert.ok(record !== null)
-    const leaderEpoch = (record.leaderEpoch + leaderEpochsOfLife) as LeaderEpoch
+    const leaderEpoch = (record.leaderEpoch + leaderEpochsPerGeneration) as LeaderEpoch
     versions.push({ ...record, leaderEpoch, version: record.version + 1 })
     this.world.settle()
   }

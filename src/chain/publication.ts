@@ -4,11 +4,11 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { ChainMessage } from './messages.ts'
-import { isDue, send, type Turn, type Writer } from './state.ts'
+import { isDue, type StepContext, send, type Writer } from './state.ts'
 
 type Commit = Extract<ChainMessage, { type: 'commits' }>['commits'][number]
 
-export function publish(turn: Turn): void {
+export function publish(turn: StepContext): void {
   const { chain } = turn
   if (chain.unpublished.size === 0 || !isDue(chain, chain.publishedMs, chain.settings.publishMs)) return
   chain.publishedMs = chain.pacedMs
@@ -21,7 +21,7 @@ export function publish(turn: Turn): void {
   for (const [nodeId, commits] of byPeer) send(turn, nodeId, 'data', { type: 'commits', commits })
 }
 
-function collect({ chain }: Turn, writer: Writer, byPeer: Map<NodeId, Commit[]>): void {
+function collect({ chain }: StepContext, writer: Writer, byPeer: Map<NodeId, Commit[]>): void {
   const { segment, epoch, commit } = writer
   for (const progress of writer.replicas) {
     if (progress.nodeId === chain.self.nodeId || progress.toldCommit >= commit) continue

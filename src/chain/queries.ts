@@ -7,7 +7,7 @@ import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { expireProducers, type ProducerState, type ProducerTable } from '../log/producers.ts'
 import { readableEnd } from './replica.ts'
 import { archivedEnd, isReplica, type PartitionId, partitionKey, segmentAt, unsealed } from './segment.ts'
-import { type Chain, isAlone, type LocalSegment, type PartitionState } from './state.ts'
+import { type Chain, hasNoRemoteReplicas, type LocalSegment, type PartitionState } from './state.ts'
 import { highWatermarkOf } from './watermark.ts'
 
 export type ReadLimit =
@@ -79,7 +79,7 @@ export function roleOf(chain: Chain, partition: PartitionId): Role {
 export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
   const writing = chain.partitions.get(partitionKey(partition))?.writing ?? null
   const writer = writing === null ? undefined : chain.writers.get(writing)
-  if (writer === undefined || !isAlone(writer) || writer.isLeaseBound || writer.isCache) return false
+  if (writer === undefined || !hasNoRemoteReplicas(writer) || writer.isLeaseBound || writer.isCache) return false
   if (chain.segments.get(writer.segment)?.fenceEpoch !== writer.epoch) return false
   if (writer.phase !== 'frozen') return writer.phase !== 'placing' && writer.phase !== 'stopped'
   const next = writer.roll?.next
@@ -107,7 +107,7 @@ export function strays(chain: Chain): readonly SegmentId[] {
 }
 
 /** Returns the partitions that were found on disk at startup but are not in the metadata. */
-export function foundAlone({ partitions, segments }: Chain): readonly PartitionId[] {
+export function partitionsWithoutMetadata({ partitions, segments }: Chain): readonly PartitionId[] {
   const wasFound = (id: SegmentId) => segments.get(id)?.openedBy === 0
   return [...partitions.values()].flatMap(({ id, record, copies }) =>
     record === null && [...copies].some(wasFound) ? [id] : [],

@@ -8,16 +8,16 @@ import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
 import { producersAtEnd, verifyAndSeal } from './copies.ts'
 import { noteRecovered } from './recoverer.ts'
-import { dropCopy, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
+import { dropReplica, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
 import { fitRepair } from './repair.ts'
 import { learnEpoch, noteCommit, segmentRecord, stateOf } from './replica.ts'
 import { isLeaseBound, isPerhapsLost, producersBefore, resumeWriting } from './resume.ts'
 import { askProducers, beginWriting, type Carried, endWriting, refuseWaiting, stopWriting } from './roll.ts'
 import {
   hasChecksum,
-  isOfEarlierLife,
+  isDiskless,
+  isOfEarlierGeneration,
   isReplica,
-  isStored,
   mayAckUnsynced,
   mayLackCommitted,
   type Partition,
@@ -27,12 +27,12 @@ import {
   type Segment,
   unsealed,
 } from './segment.ts'
-import { type Chain, halt, type LocalSegment, type PartitionState, send, type Turn } from './state.ts'
+import { type Chain, halt, type LocalSegment, type PartitionState, type StepContext, send } from './state.ts'
 import { later } from './store.ts'
 import { highWatermarkOf } from './watermark.ts'
-import { askPlace, isFrozen } from './writer.ts'
+import { isFrozen, requestPlacement } from './writer.ts'
 
-export function onRecord(turn: Turn, partition: PartitionId, record: Partition | null): void {
+export function onRecord(turn: StepContext, partition: PartitionId, record: Partition | null): void {
   if (record === null) {
     forget(turn, partitionKey(partition))
     return
@@ -51,7 +51,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
   forgetOldProducers(turn, record)
   if (turn.chain.halted !== null) return
   beginNewWriter(turn, state, record, carried, here)
-  endEarlierLife(turn, record)
+  endEarlierGeneration(turn, record)
   followFlush(turn, record)
   if (written !== null && state.writing === null) passProducersOn(turn, written, record)
   for (const segment of changed ?? record.chain) dropDeleted(turn, segment)
@@ -69,7 +69,7 @@ export function onRecord(turn: Turn, partition: PartitionId, record: Partition |
  * decisions that stale metadata could have got wrong: the condition of each replica, and which replicas are missing or
  * surplus.
  */
-export function onFirstLease(turn: Turn): void {
+export function onFirstLease(turn: StepContext): void {
   const { segments, partitions } = turn.chain
   for (const state of partitions.values()) {
     for (const segment of state.record?.chain ?? []) {
@@ -82,7 +82,7 @@ export function onFirstLease(turn: Turn): void {
 }
 
 /** Handles a deleted partition: stops all its work and drops its replicas. */
-function forget(turn: Turn, key: PartitionKey): void {
+function forget(turn: StepContext, key: PartitionKey): void {
   const { chain } = turn
   const state = chain.partitions.get(key)
   if (state === undefined) return
@@ -97,7 +97,7 @@ function forget(turn: Turn, key: PartitionKey): void {
   for (const { id } of state.record?.chain ?? []) for (const work of [repairs, removals, unresumed]) work.delete(id)
   for (const id of [...state.copies]) {
     repairs.delete(id)
-    dropCopy(turn, chain.segments.get(id) as LocalSegment)
+    dropReplica(turn, chain.segments.get(id) as LocalSegment)
   }
   chain.partitions.delete(key)
 }
@@ -128,7 +128,7 @@ function changedSegments(state: PartitionState, record: Partition): readonly Seg
 
 // ── local replicas
 
-function fitAll(turn: Turn, state: PartitionState, record: Partition): void {
+function fitAll(turn: StepContext, state: PartitionState, record: Partition): void {
   const { segments, repairs } = turn.chain
   const byId = new Map(record.chain.map(segment => [segment.id, segment]))
   for (const segment of record.chain) fitOne(turn, record, segment)
@@ -140,12 +140,12 @@ function fitAll(turn: Turn, state: PartitionState, record: Partition): void {
   }
 }
 
-function fitOne(turn: Turn, record: Partition, segment: Segment): void {
+function fitOne(turn: StepContext, record: Partition, segment: Segment): void {
   const local = turn.chain.segments.get(segment.id)
   if (local === undefined) return
   // The metadata of a diskless segment lists its cache copy for as long as that copy must be kept and read.
-  if (isStored(segment) && segment.end !== null && !isReplica(segment, turn.chain.self)) {
-    dropCopy(turn, local)
+  if (isDiskless(segment) && segment.end !== null && !isReplica(segment, turn.chain.self)) {
+    dropReplica(turn, local)
     return
   }
   judge(turn.chain, local, segment, record)
@@ -177,13 +177,13 @@ function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment
   else local.standing = 'clean'
 }
 
-function dropDeleted(turn: Turn, { id, state }: Segment): void {
+function dropDeleted(turn: StepContext, { id, state }: Segment): void {
   const local = state === 'deleting' ? turn.chain.segments.get(id) : undefined
-  if (local !== undefined) dropCopy(turn, local)
+  if (local !== undefined) dropReplica(turn, local)
 }
 
 /** After a restart the replica's commit offset is unknown, so it asks the writer, which may have no appends to send. */
-function meetWriter({ chain }: Turn, local: LocalSegment, { writer }: Segment): void {
+function meetWriter({ chain }: StepContext, local: LocalSegment, { writer }: Segment): void {
   local.writer ??= writer
   if (local.standing === 'clean' && local.end > local.commit) chain.behind.add(local.id)
 }
@@ -192,16 +192,16 @@ function meetWriter({ chain }: Turn, local: LocalSegment, { writer }: Segment): 
  * Frees the producer state of the third-newest segment. That state is only passed from one segment to the next, so
  * older ones are never requested.
  */
-function forgetOldProducers({ chain }: Turn, record: Partition): void {
+function forgetOldProducers({ chain }: StepContext, record: Partition): void {
   const third = record.chain.at(-3)
   const local = third && chain.segments.get(third.id)
   if (local !== undefined) forgetProducers(local)
 }
 
-function fitStray(turn: Turn, state: PartitionState, local: LocalSegment, record: Partition): void {
+function fitStray(turn: StepContext, state: PartitionState, local: LocalSegment, record: Partition): void {
   // A cache copy is created from the metadata, so it cannot be ahead of it and is safe to drop.
   if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {
-    dropCopy(turn, local)
+    dropReplica(turn, local)
     return
   }
   state.hasStrays = true
@@ -209,7 +209,7 @@ function fitStray(turn: Turn, state: PartitionState, local: LocalSegment, record
 }
 
 /** Closes a replica but keeps its data. Its segment has ended, but the metadata does not show why. */
-function quarantine({ chain }: Turn, local: LocalSegment): void {
+function quarantine({ chain }: StepContext, local: LocalSegment): void {
   local.isClosed = true
   chain.behind.delete(local.id)
   forgetProducers(local)
@@ -247,7 +247,7 @@ function isCompacted(local: LocalSegment, { chain, config }: Partition): boolean
  * R6: truncates the replica above the segment's end, verifies it and seals it. A replica that cannot be sealed is not
  * served as complete, and waits for a repair.
  */
-function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
+function sealLocal(turn: StepContext, local: LocalSegment, segment: Segment): void {
   const { chain } = turn
   const end = segment.end as Offset
   local.isClosed = true
@@ -256,7 +256,7 @@ function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
     // Records that were committed here cannot be truncated. Drop the replica, so that it is copied again from one that
     // ends where the metadata says.
     if (local.sealedEnd !== null || local.end > end) {
-      dropCopy(turn, local)
+      dropReplica(turn, local)
       return
     }
     local.commit = end
@@ -271,7 +271,7 @@ function sealLocal(turn: Turn, local: LocalSegment, segment: Segment): void {
   }
   // The segment's only replica lost records that it had acknowledged, so this cache copy no longer matches it.
   if (local.isCache && local.commit > end) {
-    dropCopy(turn, local)
+    dropReplica(turn, local)
     return
   }
   // A forced recovery shortened the segment to this replica's end while it was under repair, so nothing is left to
@@ -286,7 +286,7 @@ const knowsOtherEnd = ({ sealedEnd, commit }: LocalSegment, end: Offset) =>
   sealedEnd === null ? commit > end : sealedEnd !== end
 
 /** Retries the seal of a replica once the store has loaded the data needed to verify it. */
-export function sealLoaded(turn: Turn, id: SegmentId): void {
+export function sealLoaded(turn: StepContext, id: SegmentId): void {
   const local = turn.chain.segments.get(id)
   const segment = local && segmentRecord(turn.chain, local.partition, id)
   if (local === undefined || segment === undefined || segment.state !== 'sealed' || local.sealedEnd !== null) return
@@ -301,7 +301,7 @@ function forgetProducers(local: LocalSegment): void {
 }
 
 /** Called when a replica's seal is durable. Frees its producer state unless it is one of the two newest segments. */
-export function forgetIfOld({ chain }: Turn, local: LocalSegment): void {
+export function forgetIfOld({ chain }: StepContext, local: LocalSegment): void {
   const record = stateOf(chain, local.partition).record
   const isRecent = record?.chain.at(-1)?.id === local.id || record?.chain.at(-2)?.id === local.id
   if (record !== null && !isRecent) forgetProducers(local)
@@ -309,7 +309,7 @@ export function forgetIfOld({ chain }: Turn, local: LocalSegment): void {
 
 // ── the writer
 
-function endOldWriter(turn: Turn, state: PartitionState, record: Partition): Carried | null {
+function endOldWriter(turn: StepContext, state: PartitionState, record: Partition): Carried | null {
   const { chain } = turn
   const writer = state.writing === null ? undefined : chain.writers.get(state.writing)
   if (writer === undefined) return null
@@ -324,7 +324,7 @@ function endOldWriter(turn: Turn, state: PartitionState, record: Partition): Car
 }
 
 function beginNewWriter(
-  turn: Turn,
+  turn: StepContext,
   state: PartitionState,
   record: Partition,
   carried: Carried | null,
@@ -353,19 +353,19 @@ function beginNewWriter(
  * Stops the writer of a segment from an earlier cluster generation. This includes a writer that has just started,
  * because one metadata update can contain both changes.
  */
-function endEarlierLife(turn: Turn, record: Partition): void {
+function endEarlierGeneration(turn: StepContext, record: Partition): void {
   const open = unsealed(record)
   const writer = open === null ? undefined : turn.chain.writers.get(open.id)
-  if (open !== null && writer !== undefined && isOfEarlierLife(record, open)) stopWriting(turn, writer)
+  if (open !== null && writer !== undefined && isOfEarlierGeneration(record, open)) stopWriting(turn, writer)
 }
 
 /**
  * Sends the producer state at the end of a diskless segment to the next writer, because only this node has it. That
  * writer may have asked before this node applied the seal, and would not ask again for seconds.
  */
-function passProducersOn(turn: Turn, segment: SegmentId, record: Partition): void {
+function passProducersOn(turn: StepContext, segment: SegmentId, record: Partition): void {
   const [open, before, local] = [unsealed(record), record.chain.at(-2), turn.chain.segments.get(segment)]
-  if (open === null || before?.id !== segment || !isStored(before) || local?.sealedEnd == null) return
+  if (open === null || before?.id !== segment || !isDiskless(before) || local?.sealedEnd == null) return
   const producers = producersAtEnd(turn, local)
   if (producers === null || producers === later) return
   send(turn, open.writer, 'control', { type: 'producersReply', segment, end: local.sealedEnd, producers })
@@ -375,19 +375,23 @@ function passProducersOn(turn: Turn, segment: SegmentId, record: Partition): voi
  * Rolls the segment if the topic has become diskless or stopped being diskless, because new records then belong in the
  * next segment.
  */
-function followFlush(turn: Turn, record: Partition): void {
+function followFlush(turn: StepContext, record: Partition): void {
   const open = unsealed(record)
   const writer = open === null ? undefined : turn.chain.writers.get(open.id)
   if (writer === undefined || isFrozen(writer) || (writer.storedEnd !== null) === (record.config.flush === 'store'))
     return
-  askPlace(turn, writer, 'replicas wanted')
+  requestPlacement(turn, writer, 'replicas wanted')
 }
 
 /**
  * Returns the producer state at the new segment's base, taken from a local replica of a replaced segment with the same
  * base. Null if there is none.
  */
-function producersHere({ chain }: Turn, state: PartitionState, record: Partition): readonly ProducerState[] | null {
+function producersHere(
+  { chain }: StepContext,
+  state: PartitionState,
+  record: Partition,
+): readonly ProducerState[] | null {
   const open = unsealed(record)
   if (open === null || open.writer !== chain.self.nodeId || chain.segments.has(open.id)) return null
   for (const id of state.copies) {

@@ -14,7 +14,7 @@
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
-import type { Batch, ChainMessage, MessageOf, Peer, Standing } from './messages.ts'
+import type { Batch, ChainMessage, MessageOf, Peer, ReplicaCondition } from './messages.ts'
 import { stateOf } from './replica.ts'
 import {
   fenceQuorumOf,
@@ -33,12 +33,12 @@ import {
   propose,
   proposeAgain,
   type Recovery,
+  type StepContext,
   send,
-  type Turn,
 } from './state.ts'
 import { later } from './store.ts'
 
-export function onRecover(turn: Turn, order: Extract<ChainEvent, { type: 'recover' }>): void {
+export function onRecover(turn: StepContext, order: Extract<ChainEvent, { type: 'recover' }>): void {
   const { chain } = turn
   const { partition, next, spares } = order
   const state = chain.partitions.get(partitionKey(partition))
@@ -76,7 +76,7 @@ export function onRecover(turn: Turn, order: Extract<ChainEvent, { type: 'recove
   })
 }
 
-export function onRecoveryOutcome(turn: Turn, recovery: Recovery, outcome: ProposalOutcome): void {
+export function onRecoveryOutcome(turn: StepContext, recovery: Recovery, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
   if (recovery.phase === 'beginning') {
     if (outcome.kind === 'refused') endRecovery(turn, recovery)
@@ -91,7 +91,7 @@ export function onRecoveryOutcome(turn: Turn, recovery: Recovery, outcome: Propo
   else startFencing(turn, recovery)
 }
 
-function begun(turn: Turn, recovery: Recovery, epoch: number): void {
+function begun(turn: StepContext, recovery: Recovery, epoch: number): void {
   recovery.epoch = epoch
   recovery.proposal = null
   const { record } = stateOf(turn.chain, recovery.partition)
@@ -103,14 +103,14 @@ function begun(turn: Turn, recovery: Recovery, epoch: number): void {
   sendFences(turn, recovery)
 }
 
-function endRecovery({ chain }: Turn, recovery: Recovery): void {
+function endRecovery({ chain }: StepContext, recovery: Recovery): void {
   chain.recoveries.delete(recovery.segment)
   const state = stateOf(chain, recovery.partition)
   if (state.recovering === recovery.segment) state.recovering = null
 }
 
 /** Ends the local recovery if the metadata shows a seal, or a recovery that began later. */
-export function noteRecovered(turn: Turn, state: PartitionState, record: Partition): void {
+export function noteRecovered(turn: StepContext, state: PartitionState, record: Partition): void {
   const recovery = state.recovering === null ? undefined : turn.chain.recoveries.get(state.recovering)
   if (recovery !== undefined && isOver(recovery, record)) endRecovery(turn, recovery)
 }
@@ -124,7 +124,7 @@ function isOver(recovery: Recovery, record: Partition): boolean {
 }
 
 /** Ends this recovery, because a replica has been fenced by a later one. */
-export function onRecovererFenced(turn: Turn, message: MessageOf<'fenced'>): void {
+export function onRecovererFenced(turn: StepContext, message: MessageOf<'fenced'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || message.fenceEpoch <= recovery.epoch) return
   endRecovery(turn, recovery)
@@ -132,7 +132,7 @@ export function onRecovererFenced(turn: Turn, message: MessageOf<'fenced'>): voi
 
 // ── fencing
 
-function startFencing({ chain }: Turn, recovery: Recovery): void {
+function startFencing({ chain }: StepContext, recovery: Recovery): void {
   recovery.phase = 'fencing'
   recovery.replies.clear()
   recovery.targets.clear()
@@ -140,7 +140,7 @@ function startFencing({ chain }: Turn, recovery: Recovery): void {
   recovery.sentMs = chain.pacedMs
 }
 
-function sendFences(turn: Turn, recovery: Recovery): void {
+function sendFences(turn: StepContext, recovery: Recovery): void {
   const { partition, segment, base, epoch, replicas, replies } = recovery
   recovery.sentMs = turn.chain.pacedMs
   for (const { nodeId } of replicas) {
@@ -149,7 +149,7 @@ function sendFences(turn: Turn, recovery: Recovery): void {
   }
 }
 
-export function onFenceReply(turn: Turn, from: Peer, message: MessageOf<'fenceReply'>): void {
+export function onFenceReply(turn: StepContext, from: Peer, message: MessageOf<'fenceReply'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch) return
   const recorded = recovery.replicas.find(({ nodeId }) => nodeId === from.nodeId)
@@ -167,7 +167,7 @@ export function onFenceReply(turn: Turn, from: Peer, message: MessageOf<'fenceRe
  * Whether a replica's reply counts. A dirty replica does not, because others may have what it lost. A sole replica
  * counts even if dirty, because no more data can ever be found.
  */
-function vouches({ replicas }: Recovery, standing: Standing): boolean {
+function vouches({ replicas }: Recovery, standing: ReplicaCondition): boolean {
   return standing === 'clean' || (standing === 'dirty' && replicas.length === 1)
 }
 
@@ -177,7 +177,7 @@ const replicaOf = ({ nodeId, diskId, incarnation }: Peer): Replica => ({ nodeId,
  * Chooses the segment's end once a fence quorum has replied. `isLate` means that the wait for the remaining replicas
  * has expired.
  */
-function decide(turn: Turn, recovery: Recovery, isLate: boolean): void {
+function decide(turn: StepContext, recovery: Recovery, isLate: boolean): void {
   const { replies, replicas, fenceQuorum, base } = recovery
   const clean = [...replies.values()].filter(({ isClean }) => isClean)
   if (clean.length < fenceQuorum) return
@@ -195,7 +195,7 @@ function decide(turn: Turn, recovery: Recovery, isLate: boolean): void {
  * Halts the node if the chosen end is below a known commit offset. Exempt is a sole replica that may be given up: it
  * can return with committed records after its segment has ended without them.
  */
-function checkCommit(turn: Turn, { phase, commit, end, partition, segment, isUncleanAllowed }: Recovery): void {
+function checkCommit(turn: StepContext, { phase, commit, end, partition, segment, isUncleanAllowed }: Recovery): void {
   if (phase === 'fencing' || isUncleanAllowed || commit <= end) return
   const { record } = stateOf(turn.chain, partition)
   const open = record === null ? null : unsealed(record)
@@ -207,7 +207,7 @@ function addTarget({ targets }: Recovery, replica: Replica, durableEnd: Offset):
   targets.set(replica.nodeId, { replica, durableEnd, askedMs: -1, isUnfit: false })
 }
 
-function addLate(turn: Turn, recovery: Recovery, from: Peer, end: Offset): void {
+function addLate(turn: StepContext, recovery: Recovery, from: Peer, end: Offset): void {
   const known = recovery.targets.get(from.nodeId)
   if (known === undefined) addTarget(recovery, replicaOf(from), end)
   else if (known.replica.incarnation !== from.incarnation) known.replica = replicaOf(from)
@@ -217,7 +217,7 @@ function addLate(turn: Turn, recovery: Recovery, from: Peer, end: Offset): void 
 // ── copying the tail
 
 /** Copies the tail to replicas until an acknowledgement quorum holds everything below the end. */
-function copy(turn: Turn, recovery: Recovery): void {
+function copy(turn: StepContext, recovery: Recovery): void {
   if (recovery.phase !== 'copying' || turn.chain.halted !== null) return
   const holders = holdersOf(recovery)
   // An empty segment needs no copying; it is replaced in place.
@@ -251,7 +251,7 @@ function addSpares(recovery: Recovery): void {
  * Sends the next part of the tail to a target: from the local replica if that is complete, otherwise by reading from
  * another replica first.
  */
-function feed(turn: Turn, recovery: Recovery, target: CopyTarget): void {
+function feed(turn: StepContext, recovery: Recovery, target: CopyTarget): void {
   const { chain, store } = turn
   const { segment, epoch, targets, end } = recovery
   const from = target.durableEnd
@@ -270,7 +270,7 @@ function feed(turn: Turn, recovery: Recovery, target: CopyTarget): void {
 }
 
 function sendTail(
-  turn: Turn,
+  turn: StepContext,
   recovery: Recovery,
   target: CopyTarget,
   read: readonly Batch[],
@@ -292,12 +292,12 @@ function sendTail(
 }
 
 /** Resumes a recovery once the store has loaded the data needed to copy the tail or to complete. */
-export function resumeRecovery(turn: Turn, segment: SegmentId): void {
+export function resumeRecovery(turn: StepContext, segment: SegmentId): void {
   const recovery = turn.chain.recoveries.get(segment)
   if (recovery !== undefined) copy(turn, recovery)
 }
 
-export function onTailRead(turn: Turn, message: MessageOf<'readReply'>): void {
+export function onTailRead(turn: StepContext, message: MessageOf<'readReply'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || recovery.phase !== 'copying') return
   for (const target of recovery.targets.values()) {
@@ -306,7 +306,7 @@ export function onTailRead(turn: Turn, message: MessageOf<'readReply'>): void {
   }
 }
 
-export function onRecoveryAck(turn: Turn, from: Peer, message: MessageOf<'recoveryAck'>): void {
+export function onRecoveryAck(turn: StepContext, from: Peer, message: MessageOf<'recoveryAck'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || recovery.phase !== 'copying') return
   const target = recovery.targets.get(from.nodeId)
@@ -320,7 +320,7 @@ export function onRecoveryAck(turn: Turn, from: Peer, message: MessageOf<'recove
   copy(turn, recovery)
 }
 
-export function onTargetUnfit(turn: Turn, from: Peer, message: MessageOf<'unfit'>): void {
+export function onTargetUnfit(turn: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   const target = recovery?.targets.get(from.nodeId)
   if (recovery === undefined || target === undefined || recovery.epoch !== message.epoch) return
@@ -330,7 +330,7 @@ export function onTargetUnfit(turn: Turn, from: Peer, message: MessageOf<'unfit'
 
 // ── completing
 
-function complete(turn: Turn, recovery: Recovery, holders: readonly CopyTarget[]): void {
+function complete(turn: StepContext, recovery: Recovery, holders: readonly CopyTarget[]): void {
   const { chain, store } = turn
   const { segment, epoch, base, end } = recovery
   if (end === base) {
@@ -354,7 +354,7 @@ function complete(turn: Turn, recovery: Recovery, holders: readonly CopyTarget[]
   }
 }
 
-export function onSummaryReply(turn: Turn, message: MessageOf<'summaryReply'>): void {
+export function onSummaryReply(turn: StepContext, message: MessageOf<'summaryReply'>): void {
   const recovery = turn.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || recovery.phase !== 'copying') return
   const holders = holdersOf(recovery)
@@ -364,7 +364,7 @@ export function onSummaryReply(turn: Turn, message: MessageOf<'summaryReply'>): 
 }
 
 function proposeCompletion(
-  turn: Turn,
+  turn: StepContext,
   recovery: Recovery,
   holders: readonly CopyTarget[],
   facts: { readonly bytes: number; readonly maxTimestamp: number; readonly checksum: number },
@@ -395,7 +395,7 @@ function proposeCompletion(
  */
 const afterRestore = { forMs: 60_000, fenceWaitMs: 2000 }
 
-export function watchRecovery(turn: Turn, recovery: Recovery): void {
+export function watchRecovery(turn: StepContext, recovery: Recovery): void {
   const { chain } = turn
   const { uncleanWaitMs, resendMs } = chain.settings
   const { fenceWaitMs } = chain.isRestored && chain.pacedMs < afterRestore.forMs ? afterRestore : chain.settings
@@ -412,7 +412,7 @@ export function watchRecovery(turn: Turn, recovery: Recovery): void {
   } else if (recovery.phase === 'copying') watchCopying(turn, recovery)
 }
 
-function watchCopying(turn: Turn, recovery: Recovery): void {
+function watchCopying(turn: StepContext, recovery: Recovery): void {
   const { chain } = turn
   const { resendMs, replicaTimeoutMs } = chain.settings
   if (isDue(chain, recovery.progressMs, replicaTimeoutMs)) {
@@ -431,7 +431,7 @@ function watchCopying(turn: Turn, recovery: Recovery): void {
  * Seals the segment as empty. With `uncleanSeal`, the topic prefers losing the records of its only replica to waiting
  * for it.
  */
-function giveUp(turn: Turn, recovery: Recovery): void {
+function giveUp(turn: StepContext, recovery: Recovery): void {
   recovery.end = recovery.base
   proposeCompletion(turn, recovery, [], { bytes: 0, maxTimestamp: -1, checksum: 0 })
 }

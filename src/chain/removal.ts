@@ -14,11 +14,11 @@ import {
   propose,
   proposeAgain,
   type Removal,
-  type Turn,
+  type StepContext,
   write,
 } from './state.ts'
 
-export function dropCopy(turn: Turn, local: LocalSegment): void {
+export function dropReplica(turn: StepContext, local: LocalSegment): void {
   const { chain } = turn
   const number = write(turn, { kind: 'drop', segment: local.id })
   chain.pending.push({ write: number, kind: 'drop', segment: local.id })
@@ -43,19 +43,19 @@ function forgetPostponed({ postponed }: Chain, id: SegmentId): void {
  * It waits for the first lease. Before that, the metadata may be stale and lack a replica that an earlier incarnation
  * of this node added.
  */
-export function dropSurplus(turn: Turn, segment: Segment): void {
+export function dropSurplus(turn: StepContext, segment: Segment): void {
   const { chain } = turn
   const local = chain.segments.get(segment.id)
   if (local === undefined || segment.state !== 'sealed' || !chain.isCurrent) return
   if (local.isCache || isNamed(turn, segment) || chain.repairs.has(segment.id)) return
-  if ((segment.complete ?? []).length > 0 || needsNoReplica(segment)) dropCopy(turn, local)
+  if ((segment.complete ?? []).length > 0 || needsNoReplica(segment)) dropReplica(turn, local)
 }
 
 /**
  * Drops the cache copies of sealed segments once their records can be read from a replica or the object store. The
  * newest one stays while this node still writes the partition, for consumers that lag slightly.
  */
-export function evictCaches(turn: Turn, state: PartitionState, record: Partition): void {
+export function evictCaches(turn: StepContext, state: PartitionState, record: Partition): void {
   const { chain } = turn
   for (const id of state.caches) {
     const local = chain.segments.get(id) as LocalSegment
@@ -63,7 +63,7 @@ export function evictCaches(turn: Turn, state: PartitionState, record: Partition
     if (segment?.state !== 'sealed' || ((segment.complete ?? []).length === 0 && !needsNoReplica(segment))) continue
     const isSound = local.standing === 'clean' && turn.store.checks?.isAvoided(id) !== true
     const isRecent = segment === record.chain.at(-2) && state.writing !== null && isSound
-    if (!isRecent || chain.full.includes(chain.self.nodeId)) dropCopy(turn, local)
+    if (!isRecent || chain.full.includes(chain.self.nodeId)) dropReplica(turn, local)
   }
 }
 
@@ -71,18 +71,19 @@ export function evictCaches(turn: Turn, state: PartitionState, record: Partition
  * Called when a drop is durable, so that the replica cannot reappear after a crash. Proposes its removal from the
  * metadata.
  */
-export function onDropped(turn: Turn, segment: SegmentId): void {
+export function onDropped(turn: StepContext, segment: SegmentId): void {
   const removal = turn.chain.removals.get(segment)
   if (removal === undefined || removal.proposal !== null || isStillHere(turn, segment)) return
   tell(turn, removal)
 }
 
-const isStillHere = ({ chain }: Turn, segment: SegmentId) =>
+const isStillHere = ({ chain }: StepContext, segment: SegmentId) =>
   chain.segments.has(segment) || chain.pending.some(each => each.kind === 'drop' && each.segment === segment)
 
-const isNamed = ({ chain }: Turn, { replicas }: Segment) => replicas.some(({ nodeId }) => nodeId === chain.self.nodeId)
+const isNamed = ({ chain }: StepContext, { replicas }: Segment) =>
+  replicas.some(({ nodeId }) => nodeId === chain.self.nodeId)
 
-function tell(turn: Turn, removal: Removal): void {
+function tell(turn: StepContext, removal: Removal): void {
   const { partition, segment } = removal
   const { nodeId } = turn.chain.self
   removal.proposal = propose(turn, { do: 'removeReplica', partition, segment, nodeId })
@@ -92,7 +93,7 @@ function tell(turn: Turn, removal: Removal): void {
  * Starts a removal for each deleted segment that still lists this node. It is proposed once no local data of the
  * segment is left.
  */
-export function noteRemovals(turn: Turn, state: PartitionState, record: Partition): void {
+export function noteRemovals(turn: StepContext, state: PartitionState, record: Partition): void {
   const { chain } = turn
   for (const segment of record.chain) {
     const { id } = segment
@@ -111,7 +112,7 @@ export function noteRemovals(turn: Turn, state: PartitionState, record: Partitio
  * A refusal may concern only the request and not the removal: its request id may have been too old for the metadata to
  * remember. The removal is then proposed again as a new request, because no later metadata change might trigger it.
  */
-export function onRemovalOutcome(turn: Turn, removal: Removal, outcome: ProposalOutcome): void {
+export function onRemovalOutcome(turn: StepContext, removal: Removal, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
   const { chain } = turn
   const segment = segmentRecord(chain, removal.partition, removal.segment)
@@ -123,7 +124,7 @@ export function onRemovalOutcome(turn: Turn, removal: Removal, outcome: Proposal
   }
 }
 
-export function watchRemoval(turn: Turn, removal: Removal): void {
+export function watchRemoval(turn: StepContext, removal: Removal): void {
   const { proposal, refusedMs, segment } = removal
   if (proposal !== null) proposeAgain(turn, proposal)
   else if (refusedMs !== null && isDue(turn.chain, refusedMs, turn.chain.settings.proposeRetryMs)) {

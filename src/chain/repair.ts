@@ -11,7 +11,7 @@ import type { Offset, SegmentId } from '../base/ids.ts'
 import { truncate, verifyAndSeal } from './copies.ts'
 import type { ChainEvent, ProposalOutcome } from './events.ts'
 import type { MessageOf } from './messages.ts'
-import { dropCopy } from './removal.ts'
+import { dropReplica } from './removal.ts'
 import { learnProducers, openLocal, raiseFence, segmentRecord, stateOf, takeBatches } from './replica.ts'
 import { hasChecksum, isReplica, needsNoReplica, type Segment } from './segment.ts'
 import {
@@ -22,13 +22,13 @@ import {
   propose,
   proposeAgain,
   type Repair,
+  type StepContext,
   send,
-  type Turn,
 } from './state.ts'
 import { later } from './store.ts'
 
 export function onRepair(
-  turn: Turn,
+  turn: StepContext,
   { partition, segment: id, sources }: Extract<ChainEvent, { type: 'repair' }>,
 ): void {
   const { chain } = turn
@@ -42,7 +42,7 @@ export function onRepair(
   }
   // A cache copy cannot become the replica, because it would be gone after a restart.
   const local = chain.segments.get(id)
-  if (local?.isCache === true) dropCopy(turn, local)
+  if (local?.isCache === true) dropReplica(turn, local)
   const repair: Repair = {
     partition,
     segment: id,
@@ -62,14 +62,14 @@ export function onRepair(
  * Whether this node has no repair work for the segment. Without a checksum no new replica can be made, because it could
  * not be verified; only a complete replica has work then, which is to report the checksum.
  */
-function isDone(turn: Turn, segment: Segment): boolean {
+function isDone(turn: StepContext, segment: Segment): boolean {
   if (needsNoReplica(segment)) return true
   const isHere = isRecorded(turn, segment)
   return hasChecksum(segment) ? isHere : !isHere
 }
 
 /** Whether the metadata lists this disk as a complete replica, and the replica really is sealed and clean. */
-function isRecorded({ chain }: Turn, segment: Segment): boolean {
+function isRecorded({ chain }: StepContext, segment: Segment): boolean {
   const local = chain.segments.get(segment.id)
   const isHere = local?.isSealDurable === true && local.standing === 'clean'
   return isHere && isCountedOn(chain, segment)
@@ -86,7 +86,7 @@ function isCountedOn({ self }: Chain, segment: Segment): boolean {
  *
  * Such a repair waits for the first lease, because stale metadata may count a replica that has since been given up.
  */
-export function fitRepair(turn: Turn, state: PartitionState, segment: Segment): void {
+export function fitRepair(turn: StepContext, state: PartitionState, segment: Segment): void {
   const { chain } = turn
   const known = chain.repairs.get(segment.id)
   if (known !== undefined) endShown(turn, known)
@@ -105,13 +105,13 @@ function isHeld({ segments }: Chain, { id }: Segment): boolean {
   return local !== undefined && local.sealedEnd !== null && local.standing === 'clean'
 }
 
-function goOn(turn: Turn, repair: Repair, segment: Segment): void {
+function goOn(turn: StepContext, repair: Repair, segment: Segment): void {
   if (!hasChecksum(segment)) {
     tellChecksum(turn, repair, segment)
     return
   }
   if (keepsDamaged(turn, segment)) return
-  const local = usableCopy(turn, segment)
+  const local = usableReplica(turn, segment)
   if (local === null || local.end < segment.end!) readNext(turn, repair, local?.end ?? segment.base)
   else if (local.isSealDurable) tell(turn, repair)
   else if (local.sealedEnd === null && local.durableEnd >= segment.end!) finishCopy(turn, repair, local, segment)
@@ -121,7 +121,7 @@ function goOn(turn: Turn, repair: Repair, segment: Segment): void {
  * Whether the local replica is damaged and must not be replaced yet. If the store has rebuilt it, this marks it as
  * clean.
  */
-function keepsDamaged({ chain, store }: Turn, { id }: Segment): boolean {
+function keepsDamaged({ chain, store }: StepContext, { id }: Segment): boolean {
   const local = chain.segments.get(id)
   if (local?.standing !== 'damaged') return false
   const verdict = store.checks?.whatOfDamaged(id)
@@ -133,7 +133,7 @@ function keepsDamaged({ chain, store }: Turn, { id }: Segment): boolean {
 }
 
 /** Proposes the checksum of a segment whose metadata lacks one. This node has one of its complete replicas. */
-function tellChecksum(turn: Turn, repair: Repair, { id, end }: Segment): void {
+function tellChecksum(turn: StepContext, repair: Repair, { id, end }: Segment): void {
   const facts = turn.store.summary(id, end as Offset)
   if (facts === later || repair.proposal !== null) return
   const { partition } = repair
@@ -142,7 +142,7 @@ function tellChecksum(turn: Turn, repair: Repair, { id, end }: Segment): void {
 }
 
 /** Returns the local replica if the repair can continue from it, or null if copying must start from the base. */
-function usableCopy(turn: Turn, segment: Segment): LocalSegment | null {
+function usableReplica(turn: StepContext, segment: Segment): LocalSegment | null {
   const local = turn.chain.segments.get(segment.id)
   if (local === undefined || local.standing === 'damaged') return null
   local.isClosed = true
@@ -151,14 +151,14 @@ function usableCopy(turn: Turn, segment: Segment): LocalSegment | null {
 }
 
 /** Creates an empty replica. A damaged one is dropped only now, when there is data to replace it. */
-function newCopy(
-  turn: Turn,
+function newReplica(
+  turn: StepContext,
   { partition }: Repair,
   segment: Segment,
   producers: LocalSegment['producersAtBase'],
 ): LocalSegment {
   const damaged = turn.chain.segments.get(segment.id)
-  if (damaged !== undefined) dropCopy(turn, damaged)
+  if (damaged !== undefined) dropReplica(turn, damaged)
   const local = openLocal(turn, partition, segment.id, segment.base, segment.writeEpoch, producers)
   local.isClosed = true
   // An earlier replica here may have been fenced, so fence this one too. After a crash it must not accept a writer that
@@ -171,7 +171,7 @@ function newCopy(
  * Requests the next piece from a source. If the store has no capacity for it, nothing is requested, and the next tick
  * checks again.
  */
-function readNext(turn: Turn, repair: Repair, from: Offset): void {
+function readNext(turn: StepContext, repair: Repair, from: Offset): void {
   const { chain, store } = turn
   const source = repair.sources[repair.source % Math.max(1, repair.sources.length)]
   if (source === undefined || repair.isReading || chain.pacedMs < repair.nextMs) return
@@ -182,13 +182,13 @@ function readNext(turn: Turn, repair: Repair, from: Offset): void {
   send(turn, source, 'data', { type: 'read', segment: repair.segment, epoch: null, from, bytesMax })
 }
 
-export function onCopyRead(turn: Turn, message: MessageOf<'readReply'>): void {
+export function onCopyRead(turn: StepContext, message: MessageOf<'readReply'>): void {
   const { chain } = turn
   const repair = chain.repairs.get(message.segment)
   const segment = repair && segmentRecord(chain, repair.partition, message.segment)
   if (repair === undefined || segment === undefined || segment.end === null || message.epoch !== null) return
   if (keepsDamaged(turn, segment)) return
-  const usable = usableCopy(turn, segment)
+  const usable = usableReplica(turn, segment)
   if (message.from !== (usable?.end ?? segment.base) || message.from >= segment.end) return
   repair.isReading = false
   const batches = message.batches.filter(batch => batch.end <= segment.end!)
@@ -202,7 +202,7 @@ export function onCopyRead(turn: Turn, message: MessageOf<'readReply'>): void {
     repair.nextMs = chain.pacedMs + chain.settings.resendMs
     return
   }
-  const local = usable ?? newCopy(turn, repair, segment, message.producers)
+  const local = usable ?? newReplica(turn, repair, segment, message.producers)
   learnProducers(turn, local, message.producers)
   takeBatches(turn, local, batches, 'copy')
   repair.nextMs = chain.pacedMs + Math.floor((bytes * 1000) / chain.settings.repairBytesPerSecond)
@@ -210,39 +210,39 @@ export function onCopyRead(turn: Turn, message: MessageOf<'readReply'>): void {
 }
 
 /** Switches to the next source after a delay. An immediate retry would spin among sources that have nothing. */
-function askAnother({ chain }: Turn, repair: Repair): void {
+function askAnother({ chain }: StepContext, repair: Repair): void {
   repair.source = (repair.source + 1) % Math.max(1, repair.sources.length)
   repair.isReading = false
   repair.nextMs = chain.pacedMs + chain.settings.resendMs
 }
 
 /** Called when copied batches are durable. Once all are, it verifies the replica against the metadata and seals it. */
-export function onCopied(turn: Turn, local: LocalSegment): void {
+export function onCopied(turn: StepContext, local: LocalSegment): void {
   const repair = turn.chain.repairs.get(local.id)
   const segment = repair && segmentRecord(turn.chain, repair.partition, local.id)
   if (repair === undefined || segment === undefined || segment.end === null) return
   if (local.sealedEnd === null && local.durableEnd >= segment.end) finishCopy(turn, repair, local, segment)
 }
 
-function finishCopy(turn: Turn, repair: Repair, local: LocalSegment, segment: Segment): void {
+function finishCopy(turn: StepContext, repair: Repair, local: LocalSegment, segment: Segment): void {
   // Either the source or this disk has bad data, so start over with another source.
   if (verifyAndSeal(turn, local, segment) === 'damaged') askAnother(turn, repair)
 }
 
 /** Resumes a repair once the store has loaded the data needed to verify the replica. */
-export function resumeRepair(turn: Turn, id: SegmentId): void {
+export function resumeRepair(turn: StepContext, id: SegmentId): void {
   const repair = turn.chain.repairs.get(id)
   const segment = repair && segmentRecord(turn.chain, repair.partition, id)
   if (repair?.proposal === null && segment?.state === 'sealed') goOn(turn, repair, segment)
 }
 
 /** Called when the verified replica's seal is durable, so that it can be reported as complete. */
-export function onSealDurable(turn: Turn, local: LocalSegment): void {
+export function onSealDurable(turn: StepContext, local: LocalSegment): void {
   const repair = turn.chain.repairs.get(local.id)
   if (repair !== undefined) tell(turn, repair)
 }
 
-function tell(turn: Turn, repair: Repair): void {
+function tell(turn: StepContext, repair: Repair): void {
   if (repair.proposal !== null) return
   const { partition, segment } = repair
   const local = turn.chain.segments.get(segment)
@@ -256,18 +256,18 @@ function tell(turn: Turn, repair: Repair): void {
  * The outcome may arrive before the metadata that shows it. The repair stays active until then, so that the replica is
  * not dropped as surplus.
  */
-export function onRepairOutcome(turn: Turn, repair: Repair, outcome: ProposalOutcome): void {
+export function onRepairOutcome(turn: StepContext, repair: Repair, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
   repair.shownAt = outcome.kind === 'done' ? outcome.value : 0
   endShown(turn, repair)
 }
 
-function endShown({ chain }: Turn, { partition, segment, shownAt }: Repair): void {
+function endShown({ chain }: StepContext, { partition, segment, shownAt }: Repair): void {
   const version = stateOf(chain, partition).record?.version ?? 0
   if (shownAt !== null && version >= shownAt) chain.repairs.delete(segment)
 }
 
-export function watchRepair(turn: Turn, repair: Repair): void {
+export function watchRepair(turn: StepContext, repair: Repair): void {
   const { chain } = turn
   if (repair.shownAt !== null) {
     endShown(turn, repair)

@@ -8,7 +8,7 @@
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { noteBatch, type ProducerState } from '../log/producers.ts'
-import type { Batch, MessageOf, Peer, Standing, Unfit } from './messages.ts'
+import type { Batch, MessageOf, Peer, ReplicaCondition, Unfit } from './messages.ts'
 import {
   isReplica,
   mayAckUnsynced,
@@ -25,8 +25,8 @@ import {
   type PartitionState,
   type PendingWrite,
   postpone,
+  type StepContext,
   send,
-  type Turn,
   write,
 } from './state.ts'
 import { later } from './store.ts'
@@ -35,7 +35,7 @@ import { later } from './store.ts'
 
 /** Creates an empty local replica. */
 export function openLocal(
-  turn: Turn,
+  turn: StepContext,
   partition: PartitionId,
   id: SegmentId,
   base: Offset,
@@ -157,7 +157,7 @@ const isUnclear = (chain: Chain, { found, isClosed, partition, id }: LocalSegmen
 
 // ── appends from the writer
 
-export function onAppend(turn: Turn, from: Peer, message: MessageOf<'append'>): void {
+export function onAppend(turn: StepContext, from: Peer, message: MessageOf<'append'>): void {
   const local = turn.chain.segments.get(message.segment) ?? openForWriter(turn, from, message)
   if (local === null || isUnclear(turn.chain, local) || !isItsWriter(turn, local, from, message)) return
   learnProducers(turn, local, message.producers)
@@ -177,7 +177,7 @@ export function onAppend(turn: Turn, from: Peer, message: MessageOf<'append'>): 
  * continues without this replica. Batches that the replica already has are still acknowledged, because they cannot
  * leave memory until the writer knows of them.
  */
-function withinRoom({ store }: Turn, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
+function withinRoom({ store }: StepContext, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
   let heldCount = 0
   let newBytes = 0
   for (const { base, bytes } of batches) {
@@ -188,7 +188,7 @@ function withinRoom({ store }: Turn, local: LocalSegment, batches: readonly Batc
   return isTaken ? batches : batches.slice(0, heldCount)
 }
 
-function openForWriter(turn: Turn, from: Peer, message: MessageOf<'append'>): LocalSegment | null {
+function openForWriter(turn: StepContext, from: Peer, message: MessageOf<'append'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
   const { chain } = turn
   const absence = absenceOf(chain, partition, segment, epoch)
@@ -209,7 +209,7 @@ function openForWriter(turn: Turn, from: Peer, message: MessageOf<'append'>): Lo
  * Checks that an append comes from the segment's writer and may be accepted. If not, it sends the refusal where one is
  * due.
  */
-function isItsWriter(turn: Turn, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
+function isItsWriter(turn: StepContext, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
   // R1: a replica accepts no append with an epoch below its fence.
   if (message.epoch < local.fenceEpoch) {
     sendFenced(turn, from.nodeId, message, local.fenceEpoch)
@@ -240,7 +240,11 @@ const epochBeyond = (chain: Chain, local: LocalSegment) =>
  * Stores the producer state at the replica's base if it is missing. That is the case for a replica that a fence
  * created.
  */
-export function learnProducers(turn: Turn, local: LocalSegment, producers: readonly ProducerState[] | null): void {
+export function learnProducers(
+  turn: StepContext,
+  local: LocalSegment,
+  producers: readonly ProducerState[] | null,
+): void {
   if (producers === null || local.producersAtBase !== null) return
   local.producersAtBase = producers
   if (local.end === local.base) local.producers = tableOf(producers)
@@ -256,7 +260,7 @@ type Taken = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonl
 
 /** R2: writes only batches that begin at the replica's end, and compares those that the replica already has. */
 export function takeBatches(
-  turn: Turn,
+  turn: StepContext,
   local: LocalSegment,
   batches: readonly Batch[],
   kind: 'append' | 'recovery' | 'copy',
@@ -280,7 +284,12 @@ export function takeBatches(
   return taken
 }
 
-export function takeBatch(turn: Turn, local: LocalSegment, batch: Batch, kind: 'append' | 'recovery' | 'copy'): void {
+export function takeBatch(
+  turn: StepContext,
+  local: LocalSegment,
+  batch: Batch,
+  kind: 'append' | 'recovery' | 'copy',
+): void {
   const { chain } = turn
   noteProducer(chain, local, batch)
   local.end = batch.end
@@ -291,7 +300,7 @@ export function takeBatch(turn: Turn, local: LocalSegment, batch: Batch, kind: '
   if (!local.isClosed && local.writer !== chain.self.nodeId) chain.behind.add(local.id)
 }
 
-function holds(turn: Turn, local: LocalSegment, batch: Batch): boolean | typeof later {
+function holds(turn: StepContext, local: LocalSegment, batch: Batch): boolean | typeof later {
   const read = writtenNow(turn, local, batch.base) ?? turn.store.read(local.id, batch.base, 1)
   if (read === later) return later
   const held = read[0]
@@ -302,7 +311,7 @@ function holds(turn: Turn, local: LocalSegment, batch: Batch): boolean | typeof 
  * Finds a batch that was written earlier in this step, and so is not in the store yet. One step can process several
  * messages.
  */
-function writtenNow({ effects }: Turn, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
+function writtenNow({ effects }: StepContext, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
   for (const effect of effects) {
     if (effect.do !== 'write' || effect.record.kind !== 'batch' || effect.record.segment !== id) continue
     if (effect.record.batch.base === base) return [effect.record.batch]
@@ -326,7 +335,7 @@ export const sequenced = (batch: Omit<Batch, 'payload' | 'crc' | 'bytes' | 'maxT
 
 // ── the commit offset
 
-export function onCommits(turn: Turn, from: Peer, { commits }: MessageOf<'commits'>): void {
+export function onCommits(turn: StepContext, from: Peer, { commits }: MessageOf<'commits'>): void {
   for (const { segment, epoch, commit } of commits) {
     const local = turn.chain.segments.get(segment)
     if (local === undefined || local.epoch !== epoch || local.writer !== from.nodeId) continue
@@ -334,7 +343,7 @@ export function onCommits(turn: Turn, from: Peer, { commits }: MessageOf<'commit
   }
 }
 
-export function learnCommit(turn: Turn, local: LocalSegment, commit: Offset): void {
+export function learnCommit(turn: StepContext, local: LocalSegment, commit: Offset): void {
   const before = readableEnd(local)
   noteCommit(turn.chain, local, commit)
   tellReadable(turn, local, before)
@@ -356,7 +365,7 @@ export function readableEnd(local: LocalSegment): Offset {
   return Math.min(local.end, local.commit) as Offset
 }
 
-function tellReadable(turn: Turn, local: LocalSegment, before: Offset): void {
+function tellReadable(turn: StepContext, local: LocalSegment, before: Offset): void {
   const highWatermark = readableEnd(local)
   if (highWatermark > before) turn.effects.push({ do: 'readable', partition: local.partition, highWatermark })
 }
@@ -365,7 +374,7 @@ function tellReadable(turn: Turn, local: LocalSegment, before: Offset): void {
  * Repeats the acknowledgement of each replica that has records above its known commit offset. That prompts the writer
  * to send the commit offset.
  */
-export function remindWriters(turn: Turn): void {
+export function remindWriters(turn: StepContext): void {
   const { chain } = turn
   for (const id of chain.behind) {
     const local = chain.segments.get(id)
@@ -378,7 +387,7 @@ export function remindWriters(turn: Turn): void {
 // ── the recoverer
 
 /** R3: the fence is journaled after all appends that were accepted before it. No lower epoch is accepted afterwards. */
-export function onFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): void {
+export function onFence(turn: StepContext, from: Peer, message: MessageOf<'fence'>): void {
   const { chain } = turn
   const { segment, epoch } = message
   const local = chain.segments.get(segment) ?? openForFence(turn, from, message)
@@ -387,7 +396,7 @@ export function onFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): vo
     sendUnfitReply(turn, from.nodeId, message, 'stranger')
     return
   }
-  if (isSealedInEarlierLife(chain, local)) {
+  if (isSealedInEarlierGeneration(chain, local)) {
     sendFenceReply(turn, local, from.nodeId, epoch, local.end)
     return
   }
@@ -410,7 +419,7 @@ export function onFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): vo
  * Whether the replica is sealed although the segment is open in the metadata, because the cluster continued from an
  * older state. A sealed replica accepts no appends, so it needs no fence.
  */
-export function isSealedInEarlierLife(chain: Chain, { sealedEnd, partition, id }: LocalSegment): boolean {
+export function isSealedInEarlierGeneration(chain: Chain, { sealedEnd, partition, id }: LocalSegment): boolean {
   if (sealedEnd === null) return false
   const { record } = stateOf(chain, partition)
   const open = record === null ? null : unsealed(record)
@@ -425,7 +434,7 @@ function isAnswered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalS
   )
 }
 
-function openForFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): LocalSegment | null {
+function openForFence(turn: StepContext, from: Peer, message: MessageOf<'fence'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch } = message
   const absence = absenceOf(turn.chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(turn, from.nodeId, message, absence.epoch)
@@ -434,19 +443,19 @@ function openForFence(turn: Turn, from: Peer, message: MessageOf<'fence'>): Loca
 }
 
 /** Journals a fence at `epoch`. `to` gets a reply once it is durable; null means no reply. */
-export function raiseFence(turn: Turn, local: LocalSegment, epoch: number, to: NodeId | null): void {
+export function raiseFence(turn: StepContext, local: LocalSegment, epoch: number, to: NodeId | null): void {
   local.fenceEpoch = epoch
   const number = write(turn, { kind: 'fence', segment: local.id, epoch })
   turn.chain.pending.push({ write: number, kind: 'fence', segment: local.id, to, epoch, end: local.end })
 }
 
 /** R4: only the newest recoverer may append to a fenced replica. */
-export function onRecoveryAppend(turn: Turn, from: Peer, message: MessageOf<'recoveryAppend'>): void {
+export function onRecoveryAppend(turn: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): void {
   const { chain } = turn
   const { segment, segmentBase, epoch, batches, producers } = message
   const local = chain.segments.get(segment) ?? openForRecovery(turn, from, message)
   if (local === null || isUnclear(chain, local) || local.base !== segmentBase) return
-  if (local.isCache || isSealedInEarlierLife(chain, local)) {
+  if (local.isCache || isSealedInEarlierGeneration(chain, local)) {
     sendUnfit(turn, from.nodeId, message, 'stranger')
     return
   }
@@ -479,7 +488,7 @@ export function onRecoveryAppend(turn: Turn, from: Peer, message: MessageOf<'rec
  * Creates a replica for a recovery append. A spare is not yet a replica of the segment, so it must receive all of it
  * from the base.
  */
-function openForRecovery(turn: Turn, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
+function openForRecovery(turn: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
   const absence = absenceOf(turn.chain, partition, segment, epoch)
   if (absence.kind === 'over') sendFenced(turn, from.nodeId, message, absence.epoch)
@@ -497,7 +506,7 @@ function openForRecovery(turn: Turn, from: Peer, message: MessageOf<'recoveryApp
  * Called when the journal is durable up to `write`. Sends the acknowledgements and fence replies that waited for that.
  * Returns the completed writes, for the caller to handle seals, drops and repairs.
  */
-export function onDurable(turn: Turn, write: number): readonly PendingWrite[] {
+export function onDurable(turn: StepContext, write: number): readonly PendingWrite[] {
   const { chain } = turn
   // Ignore a completion that is older than the last one, or that belongs to an earlier incarnation.
   const isNews = write > chain.durableWrite && write < chain.nextWrite
@@ -547,7 +556,7 @@ function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
  * Acknowledges batches that were written, or even synced, ahead of earlier writes. With `flush: relaxed` a batch is
  * acknowledged before its sync. After an unclean shutdown such a replica therefore reports itself as dirty (R8).
  */
-export function onWrittenEarly(turn: Turn, segment: SegmentId, end: Offset, isSynced: boolean): void {
+export function onWrittenEarly(turn: StepContext, segment: SegmentId, end: Offset, isSynced: boolean): void {
   const local = turn.chain.segments.get(segment)
   if (local === undefined || local.isClosed || end <= local.durableEnd || end > local.end) return
   const known = isSynced ? null : segmentRecord(turn.chain, local.partition, segment)
@@ -558,22 +567,22 @@ export function onWrittenEarly(turn: Turn, segment: SegmentId, end: Offset, isSy
   sendAck(turn, local)
 }
 
-function sendAck(turn: Turn, local: LocalSegment): void {
+function sendAck(turn: StepContext, local: LocalSegment): void {
   if (local.writer === null) return
   const { id, epoch, durableEnd } = local
   send(turn, local.writer, 'data', { type: 'ack', segment: id, epoch, end: durableEnd })
 }
 
-function sendRecoveryAck(turn: Turn, local: LocalSegment, isGap: boolean): void {
+function sendRecoveryAck(turn: StepContext, local: LocalSegment, isGap: boolean): void {
   const { id, recoverer, recoveryEpoch, syncedEnd, end, durableFence } = local
   if (recoverer === null || recoveryEpoch > durableFence) return
   const reached = isGap ? end : syncedEnd
   send(turn, recoverer, 'control', { type: 'recoveryAck', segment: id, epoch: recoveryEpoch, end: reached, isGap })
 }
 
-function sendFenceReply(turn: Turn, local: LocalSegment, to: NodeId, epoch: number, end: Offset): void {
+function sendFenceReply(turn: StepContext, local: LocalSegment, to: NodeId, epoch: number, end: Offset): void {
   const { id, commit } = local
-  const standing: Standing = local.standing
+  const standing: ReplicaCondition = local.standing
   send(turn, to, 'control', { type: 'fenceReply', segment: id, epoch, standing, end, commit })
 }
 
@@ -584,19 +593,19 @@ interface Asked {
   readonly epoch: number
 }
 
-function sendFenced(turn: Turn, to: NodeId, { segment, epoch }: Asked, fenceEpoch: number): void {
+function sendFenced(turn: StepContext, to: NodeId, { segment, epoch }: Asked, fenceEpoch: number): void {
   send(turn, to, 'control', { type: 'fenced', segment, epoch, fenceEpoch })
 }
 
-function sendUnfit(turn: Turn, to: NodeId, { segment, epoch }: Asked, reason: Unfit): void {
+function sendUnfit(turn: StepContext, to: NodeId, { segment, epoch }: Asked, reason: Unfit): void {
   send(turn, to, 'control', { type: 'unfit', segment, epoch, reason })
 }
 
-function sendUnfitReply(turn: Turn, to: NodeId, fence: MessageOf<'fence'>, standing: Unfit): void {
+function sendUnfitReply(turn: StepContext, to: NodeId, fence: MessageOf<'fence'>, standing: Unfit): void {
   const { segment, epoch, segmentBase } = fence
   send(turn, to, 'control', { type: 'fenceReply', segment, epoch, standing, end: segmentBase, commit: segmentBase })
 }
 
-function sendGap(turn: Turn, local: LocalSegment, to: NodeId): void {
+function sendGap(turn: StepContext, local: LocalSegment, to: NodeId): void {
   send(turn, to, 'data', { type: 'gap', segment: local.id, epoch: local.epoch, end: local.end })
 }

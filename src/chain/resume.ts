@@ -14,10 +14,10 @@ import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, noteCommit, tableOf } from './replica.ts'
 import { addWriter, askProducers, startWriting } from './roll.ts'
 import {
+  isDiskless,
   isGivenUp,
-  isOfEarlierLife,
+  isOfEarlierGeneration,
   isReleased,
-  isStored,
   type Partition,
   type PartitionId,
   partitionKey,
@@ -26,7 +26,7 @@ import {
   unsealed,
   writesToCache,
 } from './segment.ts'
-import type { Chain, LocalSegment, PartitionState, Turn } from './state.ts'
+import type { Chain, LocalSegment, PartitionState, StepContext } from './state.ts'
 import { later } from './store.ts'
 
 /**
@@ -34,7 +34,7 @@ import { later } from './store.ts'
  * `uncleanSeal` the topic prefers losing that replica to waiting for it.
  */
 export const isLeaseBound = ({ config }: Partition, segment: Segment): boolean =>
-  segment.replicas.length === 1 && config.uncleanSeal && !isStored(segment)
+  segment.replicas.length === 1 && config.uncleanSeal && !isDiskless(segment)
 
 /**
  * Whether a segment that was opened for an earlier incarnation is missing on disk. With `flush: relaxed`, its records
@@ -53,14 +53,14 @@ export function isPerhapsLost(
  * Resumes writing the open segment. Does nothing unless the metadata assigns its only replica to this incarnation and
  * no writer runs yet.
  */
-export function resumeWriting(turn: Turn, state: PartitionState, record: Partition): void {
+export function resumeWriting(turn: StepContext, state: PartitionState, record: Partition): void {
   const { chain } = turn
   const { self } = chain
   const open = unsealed(record)
   const isMine = open?.writer === self.nodeId && open.writerIncarnation === self.incarnation
   if (open === null || !isMine || open.replicas.length > 1 || chain.writers.has(open.id)) return
   // These segments cannot be resumed; the controller orders their recovery.
-  if (isOfEarlierLife(record, open) || writesToCache(open) || isStored(open)) return
+  if (isOfEarlierGeneration(record, open) || writesToCache(open) || isDiskless(open)) return
   const local = chain.segments.get(open.id)
   // A recovery is in progress, even if the metadata does not show it yet.
   if (open.state !== 'open' || (local !== undefined && local.fenceEpoch > open.writeEpoch)) return
@@ -77,7 +77,7 @@ export function resumeWriting(turn: Turn, state: PartitionState, record: Partiti
 }
 
 function goOn(
-  turn: Turn,
+  turn: StepContext,
   state: PartitionState,
   record: Partition,
   open: Segment,
@@ -107,7 +107,7 @@ function goOn(
  * State that is lost counts as empty, so that no producer is refused because of it.
  */
 function producersHeld(
-  turn: Turn,
+  turn: StepContext,
   record: Partition,
   open: Segment,
   { id, base, end, atStart, producersAtBase }: LocalSegment,
@@ -120,7 +120,11 @@ function producersHeld(
  * Returns the producer state at the base of `segment`. Null means that it must be requested from the nodes that have
  * the previous segment.
  */
-export function producersBefore(turn: Turn, record: Partition, segment: Segment): readonly ProducerState[] | null {
+export function producersBefore(
+  turn: StepContext,
+  record: Partition,
+  segment: Segment,
+): readonly ProducerState[] | null {
   const before = predecessor(record, segment.id)
   if (before === undefined || isGivenUp(before)) return []
   const local = turn.chain.segments.get(before.id)
@@ -131,7 +135,7 @@ export function producersBefore(turn: Turn, record: Partition, segment: Segment)
   return before.state === 'deleting' || (isReleased(before) && turn.store.producersInArchive === undefined) ? [] : null
 }
 
-function recoverFirst(turn: Turn, { id: partition }: PartitionState, { id: segment }: Segment): void {
+function recoverFirst(turn: StepContext, { id: partition }: PartitionState, { id: segment }: Segment): void {
   const { self, unresumed } = turn.chain
   unresumed.set(segment, partition)
   const next = { writer: self.nodeId, writerIncarnation: self.incarnation, replicas: [self], ackQuorum: 1 }
@@ -142,7 +146,7 @@ function recoverFirst(turn: Turn, { id: partition }: PartitionState, { id: segme
  * Restarts recoveries that ended without a result. A proposal can be refused merely because it came too late for the
  * metadata to know whether it was already applied.
  */
-export function watchUnresumed(turn: Turn): void {
+export function watchUnresumed(turn: StepContext): void {
   const { recoveries, unresumed } = turn.chain
   for (const [segment, partition] of unresumed) {
     if (recoveries.has(segment)) continue
@@ -152,12 +156,12 @@ export function watchUnresumed(turn: Turn): void {
 }
 
 /** Retries resuming a segment once the store has loaded its producer state. */
-export function resumeLoaded(turn: Turn, segment: SegmentId): void {
+export function resumeLoaded(turn: StepContext, segment: SegmentId): void {
   const local = turn.chain.segments.get(segment)
   if (local?.atStart != null) resumeAgain(turn, local.partition)
 }
 
-function resumeAgain(turn: Turn, partition: PartitionId): void {
+function resumeAgain(turn: StepContext, partition: PartitionId): void {
   const state = turn.chain.partitions.get(partitionKey(partition))
   if (state?.record != null) resumeWriting(turn, state, state.record)
 }

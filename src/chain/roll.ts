@@ -17,10 +17,10 @@ import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
 import type { Batch, MessageOf } from './messages.ts'
 import { learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
 import {
+  isDiskless,
   isGivenUp,
   isReleased,
-  isStored,
-  leaderEpochsOfLife,
+  leaderEpochsPerGeneration,
   needsNoReplica,
   type Partition,
   type PartitionId,
@@ -33,30 +33,30 @@ import {
   type Chain,
   type Entry,
   halt,
-  isAlone,
+  hasNoRemoteReplicas,
   isDue,
   type Progress,
   propose,
   proposeAgain,
   type Roll,
   refuse,
+  type StepContext,
   send,
-  type Turn,
   type Writer,
 } from './state.ts'
 import { later, type SegmentFacts } from './store.ts'
 import {
+  appendBuffered,
   appendHere,
-  askPlace,
   isCutOff,
   isFrozen,
-  letGo,
-  ownCopy,
+  notEnoughReplicasError,
+  ownReplica,
   probe,
   probeLost,
+  releaseBufferedBytes,
+  requestPlacement,
   sendCarried,
-  shortError,
-  takeUp,
 } from './writer.ts'
 
 // ── ending a segment
@@ -66,7 +66,7 @@ import {
  * for one.
  */
 export function onPlacement(
-  turn: Turn,
+  turn: StepContext,
   writer: Writer,
   { reason, next, isUrgent = false }: Pick<Extract<ChainEvent, { type: 'placement' }>, 'reason' | 'next' | 'isUrgent'>,
 ): void {
@@ -95,23 +95,32 @@ export function onPlacement(
  * Handles a lack of nodes for the next segment. Refuses the buffered acks=all batches, and also the appended ones if
  * the remaining replicas cannot commit them.
  */
-function refuseForShortness(turn: Turn, writer: Writer): void {
+function refuseForShortness(turn: StepContext, writer: Writer): void {
   for (const produce of writer.buffer.splice(0)) {
     if (produce.acks === 'all') {
-      letGo(turn.chain, writer, produce.batch.bytes)
-      refuse(turn, produce.token, shortError(turn.chain, writer, produce.token, 'NOT_ENOUGH_REPLICAS'), true)
+      releaseBufferedBytes(turn.chain, writer, produce.batch.bytes)
+      refuse(
+        turn,
+        produce.token,
+        notEnoughReplicasError(turn.chain, writer, produce.token, 'NOT_ENOUGH_REPLICAS'),
+        true,
+      )
     } else writer.buffer.push(produce)
   }
   const live = writer.replicas.filter(({ state }) => state === 'live').length
   if (live >= writer.ackQuorum || writer.storedEnd !== null) return
   for (const entry of writer.entries) {
     if (entry.acks !== 'all') continue
-    refuseEntry(turn, entry, shortError(turn.chain, writer, entry.token, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'))
+    refuseEntry(
+      turn,
+      entry,
+      notEnoughReplicasError(turn.chain, writer, entry.token, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'),
+    )
   }
 }
 
 function refuseEntry(
-  turn: Turn,
+  turn: StepContext,
   entry: Entry,
   error: 'NOT_ENOUGH_REPLICAS_AFTER_APPEND' | 'NOT_LEADER_OR_FOLLOWER',
 ): void {
@@ -125,7 +134,7 @@ function refuseEntry(
  * Advances a roll as soon as possible. A planned roll freezes when everything is committed or it has waited long
  * enough. A roll that is already frozen keeps its end, and only needed a new placement.
  */
-export function resumeRoll(turn: Turn, writer: Writer): void {
+export function resumeRoll(turn: StepContext, writer: Writer): void {
   const { roll } = writer
   if (roll === null || roll.next === null) return
   if (writer.phase === 'placing') sealAndOpen(turn, writer, roll, roll.next, roll.end as Offset)
@@ -149,19 +158,19 @@ function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, start
   if (writer.storedEnd !== null && stateOf(chain, writer.partition).record?.config.flush === 'store') return false
   const { drainMs, replicaTimeoutMs, resendMs } = chain.settings
   // Wait less if this node's disk is full: its replica cannot advance, and other nodes have free space.
-  const hasAll = writer.isCache || ownCopy(chain, writer).durableEnd >= writer.next
+  const hasAll = writer.isCache || ownReplica(chain, writer).durableEnd >= writer.next
   const stillMsMax = chain.full.includes(chain.self.nodeId) && !hasAll ? resendMs : replicaTimeoutMs
   const isCarriedOver = next?.writer === chain.self.nodeId && !writer.isFull
   const isEnough = isCarriedOver && writer.commit > writer.base && uncommittedBytes(writer) * 2 <= writer.bytes
   return isDue(chain, startedMs, drainMs) && (isEnough || isDue(chain, advancedMs, stillMsMax))
 }
 
-function sealAndOpen(turn: Turn, writer: Writer, roll: Roll, next: Placement, end: Offset): void {
+function sealAndOpen(turn: StepContext, writer: Writer, roll: Roll, next: Placement, end: Offset): void {
   const { partition, segment, epoch } = writer
   const { reason } = roll
   // With `flush: relaxed`, a sole replica must be synced up to `end` before the seal. After a crash, no other node
   // could supply what it lost.
-  if (isAlone(writer) && !writer.isCache && ownCopy(turn.chain, writer).syncedEnd < end) return
+  if (hasNoRemoteReplicas(writer) && !writer.isCache && ownReplica(turn.chain, writer).syncedEnd < end) return
   // The store cannot end the segment here. The writer is not frozen yet, so it continues and can seal at a later
   // offset.
   if (!turn.store.mayEnd(segment, end)) return
@@ -172,7 +181,7 @@ function sealAndOpen(turn: Turn, writer: Writer, roll: Roll, next: Placement, en
   const command: ChainCommand = { do: 'sealAndOpen', partition, segment, epoch, end, ...facts, complete, reason, next }
   writer.phase = 'frozen'
   writer.place = null
-  ownCopy(turn.chain, writer).proposed = { end, checksum: facts.checksum }
+  ownReplica(turn.chain, writer).proposed = { end, checksum: facts.checksum }
   writer.roll = { ...roll, end, proposal: propose(turn, command) }
 }
 
@@ -181,7 +190,7 @@ const isComplete = ({ state, durableEnd }: Progress, end: Offset) => state !== '
 /**
  * Returns the size, maximum timestamp and checksum of the segment up to `end`, or null if they are not available yet.
  */
-function factsOf(turn: Turn, writer: Writer, end: Offset): SegmentFacts | null {
+function factsOf(turn: StepContext, writer: Writer, end: Offset): SegmentFacts | null {
   if (end === writer.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
   const facts = turn.store.summary(writer.segment, end)
   if (facts === later) return null
@@ -189,7 +198,7 @@ function factsOf(turn: Turn, writer: Writer, end: Offset): SegmentFacts | null {
   return facts
 }
 
-export function onSealOutcome({ chain }: Turn, writer: Writer, outcome: ProposalOutcome): void {
+export function onSealOutcome({ chain }: StepContext, writer: Writer, outcome: ProposalOutcome): void {
   const { roll } = writer
   if (writer.phase !== 'frozen' || roll === null || roll.proposal === null) return
   // If done, the metadata will show the seal. If unknown, the proposal is retried after a timeout.
@@ -218,7 +227,7 @@ export interface Carried {
  * its own seal opened the next segment: at exactly the proposed end, under the same leader epoch. Otherwise all pending
  * produces fail, and the appended ones may be in the log.
  */
-export function endWriting(turn: Turn, writer: Writer, record: Partition): Carried | null {
+export function endWriting(turn: StepContext, writer: Writer, record: Partition): Carried | null {
   const { chain } = turn
   const carried = isOwnRoll(chain, writer, record) ? carry(turn, writer) : null
   if (carried === null) stopWriting(turn, writer)
@@ -238,7 +247,7 @@ function isOwnRoll(chain: Chain, writer: Writer, record: Partition): boolean {
   return isMine && isNext && next.base === end && next.leaderEpoch === writer.leaderEpoch
 }
 
-function carry(turn: Turn, writer: Writer): Carried | null {
+function carry(turn: StepContext, writer: Writer): Carried | null {
   const end = (writer.roll as Roll).end as Offset
   const batches: Batch[] = []
   let from = end
@@ -253,7 +262,7 @@ function carry(turn: Turn, writer: Writer): Carried | null {
   }
   const entries = writer.entries.slice(writer.committed)
   invariant(batches.length === entries.length, 'a writer knows every batch that is not committed')
-  const producers = end === writer.base ? ownCopy(turn.chain, writer).producersAtBase : null
+  const producers = end === writer.base ? ownReplica(turn.chain, writer).producersAtBase : null
   return { batches, entries, buffer: writer.buffer, producers }
 }
 
@@ -261,7 +270,7 @@ function carry(turn: Turn, writer: Writer): Carried | null {
  * Stops a writer and fails its pending produces, because it was fenced, its segment is being recovered, or the
  * partition was deleted.
  */
-export function stopWriting(turn: Turn, writer: Writer): void {
+export function stopWriting(turn: StepContext, writer: Writer): void {
   if (writer.phase === 'stopped') return
   writer.phase = 'stopped'
   endAsking(turn, writer)
@@ -270,13 +279,13 @@ export function stopWriting(turn: Turn, writer: Writer): void {
   writer.committed = 0
   writer.local = 0
   writer.buffer.length = 0
-  letGo(turn.chain, writer, writer.bufferBytes)
+  releaseBufferedBytes(turn.chain, writer, writer.bufferBytes)
   writer.place = null
   writer.roll = null
 }
 
 /** Fails pending produces. Appended batches may be in the log; buffered ones certainly are not. */
-export function refuseWaiting(turn: Turn, { entries, buffer }: Pick<Carried, 'entries' | 'buffer'>): void {
+export function refuseWaiting(turn: StepContext, { entries, buffer }: Pick<Carried, 'entries' | 'buffer'>): void {
   for (const entry of entries) refuseEntry(turn, entry, 'NOT_LEADER_OR_FOLLOWER')
   for (const { token } of buffer) refuse(turn, token, 'NOT_LEADER_OR_FOLLOWER', true)
 }
@@ -285,17 +294,17 @@ export function refuseWaiting(turn: Turn, { entries, buffer }: Pick<Carried, 'en
  * Fails pending produces, so that clients look for another leader. Appended batches stay in the segment, because the
  * seal may still succeed and carry them over.
  */
-function sendAway(turn: Turn, writer: Writer): void {
+function sendAway(turn: StepContext, writer: Writer): void {
   refuseWaiting(turn, writer)
   writer.buffer.length = 0
-  letGo(turn.chain, writer, writer.bufferBytes)
+  releaseBufferedBytes(turn.chain, writer, writer.bufferBytes)
 }
 
 /**
  * Stops the writer when a higher epoch has fenced it. A writer whose own seal is in progress waits for the metadata
  * instead, which shows the real outcome.
  */
-export function onWriterFenced(turn: Turn, segment: SegmentId, epoch: number, fenceEpoch: number): void {
+export function onWriterFenced(turn: StepContext, segment: SegmentId, epoch: number, fenceEpoch: number): void {
   const writer = turn.chain.writers.get(segment)
   if (writer === undefined || writer.epoch !== epoch || fenceEpoch <= epoch) return
   if (writer.phase !== 'frozen') stopWriting(turn, writer)
@@ -309,7 +318,7 @@ export function onWriterFenced(turn: Turn, segment: SegmentId, epoch: number, fe
  * fence created belongs to a recovery.
  */
 export function beginWriting(
-  turn: Turn,
+  turn: StepContext,
   partition: PartitionId,
   segment: Segment,
   isLeaseBound: boolean,
@@ -325,7 +334,7 @@ export function beginWriting(
   if (carried !== null) takeOver(turn, writer, carried)
   if (producers !== null) startWriting(turn, writer)
   const isCut = writer.replicas.some(({ state }) => state !== 'live')
-  if (isCut && writer.place === null) askPlace(turn, writer, 'replica lost')
+  if (isCut && writer.place === null) requestPlacement(turn, writer, 'replica lost')
 }
 
 /**
@@ -333,12 +342,12 @@ export function beginWriting(
  * the previous one, so they may continue with a sequence gap, as after any data loss.
  */
 function atBase(
-  { chain }: Turn,
+  { chain }: StepContext,
   { partition, before, leaderEpoch, base }: Writer,
   producers: readonly ProducerState[],
 ): readonly ProducerState[] {
   const last = before === null ? undefined : segmentRecord(chain, partition, before)
-  if (last === undefined || leaderEpoch - last.leaderEpoch < leaderEpochsOfLife) return producers
+  if (last === undefined || leaderEpoch - last.leaderEpoch < leaderEpochsPerGeneration) return producers
   return producers.map(state => withLoss(state, base))
 }
 
@@ -352,7 +361,7 @@ export function addWriter(
 ): Writer {
   const { id, base, writeEpoch, leaderEpoch, ackQuorum } = segment
   const { record } = stateOf(chain, partition)
-  const replicas = isStored(segment) ? [] : segment.replicas
+  const replicas = isDiskless(segment) ? [] : segment.replicas
   const writer: Writer = {
     partition,
     segment: id,
@@ -360,8 +369,8 @@ export function addWriter(
     epoch: writeEpoch,
     leaderEpoch,
     ackQuorum,
-    isCache: writesToCache(segment) || isStored(segment),
-    storedEnd: isStored(segment) ? held.end : null,
+    isCache: writesToCache(segment) || isDiskless(segment),
+    storedEnd: isDiskless(segment) ? held.end : null,
     isLeaseBound,
     phase: 'starting',
     next: held.end,
@@ -414,8 +423,8 @@ function progressOf(
 }
 
 /** Appends the carried batches with their existing offsets. Their sequence numbers were already validated. */
-function takeOver(turn: Turn, writer: Writer, { batches, entries, buffer }: Carried): void {
-  const local = ownCopy(turn.chain, writer)
+function takeOver(turn: StepContext, writer: Writer, { batches, entries, buffer }: Carried): void {
+  const local = ownReplica(turn.chain, writer)
   for (const [i, batch] of batches.entries()) {
     const { token, acks, isAnswered, retries } = entries[i]!
     const entry = appendHere(turn, writer, local, batch, token, acks)
@@ -430,11 +439,11 @@ function takeOver(turn: Turn, writer: Writer, { batches, entries, buffer }: Carr
 }
 
 /** Starts accepting batches, now that the producer state is known and sequence numbers can be validated. */
-export function startWriting(turn: Turn, writer: Writer): void {
+export function startWriting(turn: StepContext, writer: Writer): void {
   if (writer.phase !== 'starting') return
   writer.phase = 'writing'
   endAsking(turn, writer)
-  takeUp(turn, writer)
+  appendBuffered(turn, writer)
   // If the writer has only a cache copy, send the producer state now. A replica compacts the partition, and needs that
   // state even if no batch arrives.
   const record = segmentRecord(turn.chain, writer.partition, writer.segment)
@@ -442,7 +451,7 @@ export function startWriting(turn: Turn, writer: Writer): void {
   for (const progress of writer.replicas) if (progress.state === 'live') probe(turn, writer, progress)
 }
 
-function endAsking({ chain }: Turn, { before, segment }: Writer): void {
+function endAsking({ chain }: StepContext, { before, segment }: Writer): void {
   if (before !== null && chain.asking.get(before) === segment) chain.asking.delete(before)
 }
 
@@ -450,7 +459,7 @@ function endAsking({ chain }: Turn, { before, segment }: Writer): void {
  * Requests the producer state at the end of the previous segment. Nothing is appended until sequence numbers can be
  * validated.
  */
-export function askProducers(turn: Turn, writer: Writer): void {
+export function askProducers(turn: StepContext, writer: Writer): void {
   const { chain } = turn
   const known = writer.before === null ? undefined : segmentRecord(chain, writer.partition, writer.before)
   // A forced recovery may have shortened the previous segment since, which loses the producer state at this segment's
@@ -464,7 +473,7 @@ export function askProducers(turn: Turn, writer: Writer): void {
     const isGone = before === undefined || isGivenUp(before)
     const producers = isGone ? [] : turn.store.producersInArchive?.(writer.partition, before.id)
     if (producers === later) return
-    learnProducers(turn, ownCopy(chain, writer), producers ?? [])
+    learnProducers(turn, ownReplica(chain, writer), producers ?? [])
     startWriting(turn, writer)
     return
   }
@@ -475,14 +484,14 @@ export function askProducers(turn: Turn, writer: Writer): void {
 }
 
 /** Resumes a starting writer once the producer state has been loaded from tiered storage. */
-export function producersLoaded(turn: Turn, segment: SegmentId): void {
+export function producersLoaded(turn: StepContext, segment: SegmentId): void {
   const { asking, writers } = turn.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
   const before = writer && segmentRecord(turn.chain, writer.partition, segment)
   if (writer?.phase === 'starting' && before !== undefined && isReleased(before)) askProducers(turn, writer)
 }
 
-export function onProducersReply(turn: Turn, { segment, end, producers }: MessageOf<'producersReply'>): void {
+export function onProducersReply(turn: StepContext, { segment, end, producers }: MessageOf<'producersReply'>): void {
   const { asking, writers } = turn.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
   if (writer?.phase !== 'starting' || writer.before !== segment || end !== writer.base) return
@@ -490,13 +499,13 @@ export function onProducersReply(turn: Turn, { segment, end, producers }: Messag
   // up with the reply to the next retry.
   const known = producers ?? turn.store.producersRebuilt?.(writer.partition, segment) ?? null
   if (known === null || known === later) return
-  learnProducers(turn, ownCopy(turn.chain, writer), atBase(turn, writer, known))
+  learnProducers(turn, ownReplica(turn.chain, writer), atBase(turn, writer, known))
   startWriting(turn, writer)
 }
 
 // ── timeouts
 
-export function watchRoll(turn: Turn, writer: Writer): void {
+export function watchRoll(turn: StepContext, writer: Writer): void {
   const { chain } = turn
   const { place, roll } = writer
   if (writer.phase === 'stopped') return
@@ -507,7 +516,7 @@ export function watchRoll(turn: Turn, writer: Writer): void {
   if (roll?.proposal != null) proposeAgain(turn, roll.proposal)
   else if (place !== null && isDue(chain, place.askedMs, chain.settings.placeRetryMs)) {
     writer.place = null
-    askPlace(turn, writer, place.reason)
+    requestPlacement(turn, writer, place.reason)
     probeLost(turn, writer)
   }
   resumeRoll(turn, writer)

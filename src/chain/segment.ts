@@ -16,7 +16,7 @@ export interface Replica {
   readonly incarnation: number
 }
 
-export interface ArchivedRange {
+export interface UploadedRange {
   readonly object: string
   readonly position: number
   readonly length: number
@@ -30,7 +30,7 @@ export interface ArchivedRange {
  * Minimum jump of the leader epoch between two cluster generations (`cluster/lives.ts`), even if both begin within
  * seconds. Within a generation, each leader change adds one.
  */
-export const leaderEpochsOfLife = 1000
+export const leaderEpochsPerGeneration = 1000
 
 export type SegmentState = 'open' | 'sealing' | 'sealed' | 'deleting'
 
@@ -85,7 +85,7 @@ export interface Segment {
    * trusted without verification.
    */
   readonly checksum: number
-  readonly archive: readonly ArchivedRange[]
+  readonly archive: readonly UploadedRange[]
   readonly createdAtMs: number
   readonly sealReason: SealReason
   /**
@@ -197,7 +197,7 @@ export function unsealed(partition: Pick<Partition, 'chain'>): Segment | null {
  * the records of two generations by leader epoch, and a segment has only one. So it accepts no more batches and is
  * recovered.
  */
-export const isOfEarlierLife = (partition: Partition, segment: Segment): boolean =>
+export const isOfEarlierGeneration = (partition: Partition, segment: Segment): boolean =>
   segment.leaderEpoch < partition.leaderEpoch
 
 /**
@@ -207,7 +207,7 @@ export const isOfEarlierLife = (partition: Partition, segment: Segment): boolean
 export function mayLackCommitted(partition: Partition, segment: Segment): boolean {
   if (segment.sealReason === 'forced recovery' || isGivenUp(segment)) return true
   const at = partition.chain.findLastIndex(({ id }) => id === segment.id)
-  return (partition.chain[at + 1] ?? partition).leaderEpoch - segment.leaderEpoch >= leaderEpochsOfLife
+  return (partition.chain[at + 1] ?? partition).leaderEpoch - segment.leaderEpoch >= leaderEpochsPerGeneration
 }
 
 /** Returns the segment before `id`, or undefined for the oldest retained one. */
@@ -239,11 +239,11 @@ export const isGivenUp = ({ sealReason }: Pick<Segment, 'sealReason'>): boolean 
 /** Whether no node has to keep a replica of the segment. */
 export const needsNoReplica = (segment: Segment): boolean => isReleased(segment) || isGivenUp(segment)
 
-export const isStored = ({ journal }: Pick<Segment, 'journal'>): boolean => journal !== undefined
+export const isDiskless = ({ journal }: Pick<Segment, 'journal'>): boolean => journal !== undefined
 
 /** Whether this is a diskless segment whose records a takeover would have to read from its journal. */
 export const isInJournal = (segment: Segment): boolean =>
-  isStored(segment) && segment.state !== 'deleting' && !isArchived(segment) && !isGivenUp(segment)
+  isDiskless(segment) && segment.state !== 'deleting' && !isArchived(segment) && !isGivenUp(segment)
 
 /**
  * Returns an id that reflects when the segment's records were written. Segment ids rise over time, and this preserves

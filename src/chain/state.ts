@@ -5,7 +5,7 @@
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState, ProducerTable } from '../log/producers.ts'
 import type { Acks, ChainCommand, ChainEffect, ChainRecord, NewBatch, ProduceError, RestoredSegment } from './events.ts'
-import type { Batch, ChainMessage, Peer, Standing } from './messages.ts'
+import type { Batch, ChainMessage, Peer, ReplicaCondition } from './messages.ts'
 import type { Partition, PartitionId, PartitionKey, Placement, Replica, SealReason } from './segment.ts'
 import type { ChainSettings } from './settings.ts'
 import type { SegmentStore } from './store.ts'
@@ -171,7 +171,7 @@ export interface LocalSegment {
   isSealDurable: boolean
   /** True once the metadata shows that the segment takes no more appends. Only a repair may add to the replica then. */
   isClosed: boolean
-  standing: Standing
+  standing: ReplicaCondition
   /**
    * The problems found with this replica at startup. Their meaning depends on the metadata, which may be stale until
    * the first lease, so `standing` is recomputed until then. Null if there were none or the condition is settled.
@@ -343,7 +343,7 @@ export interface Recovery {
   phase: 'beginning' | 'fencing' | 'copying' | 'completing' | 'done'
   epoch: number
   proposal: Proposal | null
-  readonly replies: Map<NodeId, FenceAnswer>
+  readonly replies: Map<NodeId, FenceReply>
   /** The highest commit offset in any clean fence reply. */
   commit: Offset
   fencingSinceMs: number
@@ -355,7 +355,7 @@ export interface Recovery {
   readonly targets: Map<NodeId, CopyTarget>
 }
 
-export interface FenceAnswer {
+export interface FenceReply {
   readonly replica: Replica
   readonly isClean: boolean
   readonly end: Offset
@@ -397,7 +397,7 @@ export interface Removal {
 }
 
 /** The context of one step: the core's state, the store that it reads and the effects that it produces. */
-export interface Turn {
+export interface StepContext {
   readonly chain: Chain
   readonly store: SegmentStore
   readonly effects: ChainEffect[]
@@ -407,14 +407,14 @@ export interface Turn {
 
 // ── effects
 
-export function write(turn: Turn, record: ChainRecord): number {
+export function write(turn: StepContext, record: ChainRecord): number {
   const number = turn.chain.nextWrite++
   turn.effects.push({ do: 'write', write: number, record })
   return number
 }
 
 /** A message to this node itself does not go over the network. */
-export function send(turn: Turn, to: NodeId, channel: 'data' | 'control', message: ChainMessage): void {
+export function send(turn: StepContext, to: NodeId, channel: 'data' | 'control', message: ChainMessage): void {
   if (to === turn.chain.self.nodeId) turn.own.push(message)
   else turn.effects.push({ do: 'send', to, channel, message })
 }
@@ -429,7 +429,7 @@ const postponedMax = 64
  * Queues a message until the store has loaded the data that it needs. It is then processed again from the start, like a
  * duplicate. The caller must therefore remove the batches that were already compared with the replica.
  */
-export function postpone({ chain }: Turn, from: Peer, message: Postponed['message']): void {
+export function postpone({ chain }: StepContext, from: Peer, message: Postponed['message']): void {
   if (chain.postponed.length >= postponedMax) chain.postponed.shift()
   chain.postponed.push({ from, message: 'batches' in message ? withoutBytes(chain, message) : message })
 }
@@ -448,12 +448,12 @@ function withoutBytes<Message extends { readonly segment: SegmentId; readonly ba
   return { ...message, batches: held.map(batch => ({ ...batch, payload: null })) }
 }
 
-export function refuse(turn: Turn, token: number, error: ProduceError, isDefinite: boolean): ProduceError {
+export function refuse(turn: StepContext, token: number, error: ProduceError, isDefinite: boolean): ProduceError {
   turn.effects.push({ do: 'answer', token, result: { ok: false, error, isDefinite } })
   return error
 }
 
-export function propose(turn: Turn, command: ChainCommand): Proposal {
+export function propose(turn: StepContext, command: ChainCommand): Proposal {
   const number = turn.chain.nextProposal++
   turn.chain.undecided.set(number, command.segment)
   turn.effects.push({ do: 'propose', proposal: number, command })
@@ -461,14 +461,14 @@ export function propose(turn: Turn, command: ChainCommand): Proposal {
 }
 
 /** Repeats a proposal under the same request id once `proposeRetryMs` has passed. */
-export function proposeAgain(turn: Turn, proposal: Proposal): void {
+export function proposeAgain(turn: StepContext, proposal: Proposal): void {
   if (!isDue(turn.chain, proposal.askedMs, turn.chain.settings.proposeRetryMs)) return
   proposal.askedMs = turn.chain.pacedMs
   turn.effects.push({ do: 'propose', proposal: proposal.number, command: proposal.command })
 }
 
 /** Stops the node because an invariant is violated. */
-export function halt(turn: Turn, sentence: string): void {
+export function halt(turn: StepContext, sentence: string): void {
   if (turn.chain.halted !== null) return
   turn.chain.halted = sentence
   turn.effects.push({ do: 'halt', sentence })
@@ -478,7 +478,7 @@ export function halt(turn: Turn, sentence: string): void {
  * Whether the writer replicates to no other node, and waits only for its own disk or for its journal in the object
  * store.
  */
-export const isAlone = ({ replicas, isCache, storedEnd }: Writer): boolean =>
+export const hasNoRemoteReplicas = ({ replicas, isCache, storedEnd }: Writer): boolean =>
   storedEnd !== null || (replicas.length === 1 && !isCache)
 
 export const isDue = (chain: Chain, sinceMs: number, waitMs: number): boolean => chain.pacedMs - sinceMs >= waitMs

@@ -26,14 +26,14 @@ import {
   type Chain,
   type Entry,
   halt,
-  isAlone,
+  hasNoRemoteReplicas,
   isDue,
   type LocalSegment,
   type Produce,
   type Progress,
   refuse,
+  type StepContext,
   send,
-  type Turn,
   type Writer,
 } from './state.ts'
 import { later } from './store.ts'
@@ -43,7 +43,7 @@ export const hasLease = (chain: Chain): boolean => chain.nowMs < chain.leaseUnti
 
 // ── produce
 
-export function onProduce(turn: Turn, event: Extract<ChainEvent, { type: 'produce' }>): void {
+export function onProduce(turn: StepContext, event: Extract<ChainEvent, { type: 'produce' }>): void {
   const { chain } = turn
   const { token, batch, acks } = event
   const state = chain.partitions.get(partitionKey(event.partition))
@@ -70,7 +70,7 @@ const isNext = ({ phase, buffer }: Writer) => phase === 'writing' && buffer.leng
  * False if too few replicas are left, so that requests which need no other node do not queue behind batches that cannot
  * be committed.
  */
-export function mustWait(view: Pick<Turn, 'chain' | 'store'>, partition: PartitionId, batch: Sized): boolean {
+export function mustWait(view: Pick<StepContext, 'chain' | 'store'>, partition: PartitionId, batch: Sized): boolean {
   const { chain } = view
   const state = chain.partitions.get(partitionKey(partition))
   const writer = state?.writing == null ? undefined : chain.writers.get(state.writing)
@@ -89,7 +89,7 @@ function whyNot(chain: Chain, writer: Writer, { token, acks }: Produce, isShort:
   // enough.
   if ((acks !== 'all' || writer.isLeaseBound) && !hasLease(chain)) return 'NOT_LEADER_OR_FOLLOWER'
   const isWanting = (acks === 'all' && isShort) || isCutOff(chain, writer)
-  return isWanting ? shortError(chain, writer, token, 'NOT_ENOUGH_REPLICAS') : null
+  return isWanting ? notEnoughReplicasError(chain, writer, token, 'NOT_ENOUGH_REPLICAS') : null
 }
 
 /**
@@ -105,7 +105,7 @@ export function isCutOff(chain: Chain, writer: Writer): boolean {
  * sends the client to look for it. But if too few replicas are reachable, they may all be dead, leaving no other
  * writer. This node cannot know which, so every second request gets the real `error`.
  */
-export function shortError<Error extends ProduceError>(
+export function notEnoughReplicasError<Error extends ProduceError>(
   { nowMs, leaseUntilMs, self, peers }: Chain,
   { replicas, ackQuorum }: Writer,
   token: number,
@@ -117,7 +117,7 @@ export function shortError<Error extends ProduceError>(
 }
 
 /** Buffers a batch until it may be appended. */
-function hold(turn: Turn, writer: Writer, produce: Produce): void {
+function hold(turn: StepContext, writer: Writer, produce: Produce): void {
   const { chain } = turn
   const { bytes, limits } = produce.batch
   if (!mayHold(turn, writer, bytes)) {
@@ -132,27 +132,27 @@ function hold(turn: Turn, writer: Writer, produce: Produce): void {
 }
 
 /** Marks the segment as having reached a limit of its topic, and starts a roll. */
-function endFull(turn: Turn, writer: Writer): void {
+function endFull(turn: StepContext, writer: Writer): void {
   writer.isFull = true
-  if (writer.place === null) askPlace(turn, writer, 'size')
+  if (writer.place === null) requestPlacement(turn, writer, 'size')
 }
 
 /** Subtracts `bytes` from the writer's and the node's counts of buffered bytes. */
-export function letGo(chain: Chain, writer: Writer, bytes: number): void {
+export function releaseBufferedBytes(chain: Chain, writer: Writer, bytes: number): void {
   writer.bufferBytes -= bytes
   chain.heldBytes -= bytes
 }
 
 /** Appends the buffered batches that were waiting for commits. */
-export function resumeProduces(turn: Turn, writer: Writer | undefined): void {
-  if (writer?.phase === 'writing' && writer.buffer.length > 0) takeUp(turn, writer)
+export function resumeProduces(turn: StepContext, writer: Writer | undefined): void {
+  if (writer?.phase === 'writing' && writer.buffer.length > 0) appendBuffered(turn, writer)
 }
 
 /**
  * Appends buffered batches in order, as far as backpressure allows. Each is checked again, because a reason to refuse
  * it may have arisen meanwhile.
  */
-export function takeUp(turn: Turn, writer: Writer): void {
+export function appendBuffered(turn: StepContext, writer: Writer): void {
   const { buffer } = writer
   const { isShort } = stateOf(turn.chain, writer.partition)
   const refused: Refused = new Map()
@@ -162,7 +162,7 @@ export function takeUp(turn: Turn, writer: Writer): void {
     if (isFullFor(writer, batch.bytes, batch.limits)) endFull(turn, writer)
     if (!mayAppend(turn, writer, isShort, batch)) break
     count += 1
-    letGo(turn.chain, writer, batch.bytes)
+    releaseBufferedBytes(turn.chain, writer, batch.bytes)
     const reason =
       (refused.size > 0 ? refused.get(orderKey(batch)) : undefined) ?? whyNot(turn.chain, writer, produce, isShort)
     const error = reason === null ? append(turn, writer, produce) : refuse(turn, token, reason, true)
@@ -192,22 +192,22 @@ function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): vo
  * Refuses the buffered batches that follow a refused batch of the same producer. That batch will be retried, and if the
  * partition has no state for the producer, a later one could be appended in its place.
  */
-function refuseBehind(turn: Turn, writer: Writer, refused: Refused): void {
+function refuseBehind(turn: StepContext, writer: Writer, refused: Refused): void {
   for (const produce of writer.buffer.splice(0)) {
     const error = refused.get(orderKey(produce.batch))
     if (error === undefined) writer.buffer.push(produce)
     else {
-      letGo(turn.chain, writer, produce.batch.bytes)
+      releaseBufferedBytes(turn.chain, writer, produce.batch.bytes)
       refuse(turn, produce.token, error, true)
     }
   }
 }
 
 /** Appends a batch. Returns the error if it was refused, otherwise null. */
-function append(turn: Turn, writer: Writer, { token, batch, acks }: Produce): ProduceError | null {
+function append(turn: StepContext, writer: Writer, { token, batch, acks }: Produce): ProduceError | null {
   const { settings } = turn.chain
   invariant(batch.records > 0, 'a batch has records')
-  const local = ownCopy(turn.chain, writer)
+  const local = ownReplica(turn.chain, writer)
   const base = writer.next
   const placed = placedBatch(batch, base)
   const isFirst = batch.isOfOwnEpoch === true && local.producers?.has(batch.producerId) === false
@@ -224,13 +224,13 @@ function append(turn: Turn, writer: Writer, { token, batch, acks }: Produce): Pr
   const isBehind = uncommitted > 0 && uncommitted + batch.bytes > settings.uncommittedBytesMax
   if (isFull || isBehind) return refuse(turn, token, 'THROTTLED', true)
   if (!mayStick(turn, writer, batch.bytes)) return refuse(turn, token, 'NOT_ENOUGH_REPLICAS', true)
-  if (!isAlone(writer)) turn.chain.uncommittedBytes += batch.bytes
+  if (!hasNoRemoteReplicas(writer)) turn.chain.uncommittedBytes += batch.bytes
   appendHere(turn, writer, local, placed, token, acks)
   sendBatch(turn, writer, local, placed)
   spendCredit(writer, batch.bytes)
   if (isFullFor(writer, 1, batch.limits)) endFull(turn, writer)
   const isLarge = writer.bytes >= settings.rollBytes || writer.next - writer.base >= settings.rollRecords
-  if (isLarge && writer.place === null) askPlace(turn, writer, 'size')
+  if (isLarge && writer.place === null) requestPlacement(turn, writer, 'size')
   return null
 }
 
@@ -238,7 +238,7 @@ function append(turn: Turn, writer: Writer, { token, batch, acks }: Produce): Pr
  * Limits the bytes appended while too few replicas respond, which only acks=1 allows. They stay in memory until the
  * replicas return, however long that takes, and other partitions need that memory too. One batch is always allowed.
  */
-function mayStick({ chain, store }: Turn, writer: Writer, bytes: number): boolean {
+function mayStick({ chain, store }: StepContext, writer: Writer, bytes: number): boolean {
   if (!isStuck(chain, writer)) return true
   const stuckBytes = chain.stuckBytes + bytes
   if (chain.stuckBytes > 0 && stuckBytes > store.stuckBytesMax) return false
@@ -266,7 +266,7 @@ function placedBatch(batch: NewBatch, base: Offset): Batch {
  * replicas.
  */
 export function appendHere(
-  turn: Turn,
+  turn: StepContext,
   writer: Writer,
   local: LocalSegment,
   batch: Batch,
@@ -288,12 +288,12 @@ export function appendHere(
     retries: null,
   }
   writer.entries.push(entry)
-  if (!isAlone(writer) || writer.isLeaseBound) turn.chain.watched.add(writer.segment)
+  if (!hasNoRemoteReplicas(writer) || writer.isLeaseBound) turn.chain.watched.add(writer.segment)
   takeBatch(turn, local, batch, 'append')
   return entry
 }
 
-export const ownCopy = (chain: Chain, writer: Writer): LocalSegment =>
+export const ownReplica = (chain: Chain, writer: Writer): LocalSegment =>
   chain.segments.get(writer.segment) as LocalSegment
 
 /**
@@ -301,7 +301,7 @@ export const ownCopy = (chain: Chain, writer: Writer): LocalSegment =>
  * response together with it.
  */
 function answerDuplicate(
-  turn: Turn,
+  turn: StepContext,
   writer: Writer,
   retry: { readonly base: Offset; readonly end: Offset; readonly token: number; readonly acks: Acks },
 ): void {
@@ -319,7 +319,7 @@ function answerDuplicate(
 
 // ── to the replicas
 
-function sendBatch(turn: Turn, writer: Writer, local: LocalSegment, batch: Batch): void {
+function sendBatch(turn: StepContext, writer: Writer, local: LocalSegment, batch: Batch): void {
   const { chain } = turn
   let shared: MessageOf<'append'> | null = null
   for (const progress of writer.replicas) {
@@ -343,9 +343,9 @@ function sendBatch(turn: Turn, writer: Writer, local: LocalSegment, batch: Batch
  * Sends the batches that were carried over from the previous segment. The result is the same as sending them one by
  * one, in as few messages as possible.
  */
-export function sendCarried(turn: Turn, writer: Writer, batches: readonly Batch[]): void {
+export function sendCarried(turn: StepContext, writer: Writer, batches: readonly Batch[]): void {
   const { chain } = turn
-  const local = ownCopy(chain, writer)
+  const local = ownReplica(chain, writer)
   for (const progress of writer.replicas) {
     const isSelf = progress.nodeId === chain.self.nodeId
     if (isSelf) progress.sentEnd = writer.next
@@ -399,7 +399,7 @@ function appendMessage(
   }
 }
 
-function sendAppend(turn: Turn, writer: Writer, progress: Progress, message: MessageOf<'append'>): void {
+function sendAppend(turn: StepContext, writer: Writer, progress: Progress, message: MessageOf<'append'>): void {
   for (const batch of message.batches) {
     progress.sentEnd = batch.end
     progress.sentBytes += batch.bytes
@@ -409,10 +409,10 @@ function sendAppend(turn: Turn, writer: Writer, progress: Progress, message: Mes
 }
 
 /** Sends the replica the batches that it has not been sent yet, as far as its window allows. */
-export function pump(turn: Turn, writer: Writer, progress: Progress): void {
+export function pump(turn: StepContext, writer: Writer, progress: Progress): void {
   const { chain, store } = turn
   if (progress.state !== 'live' || progress.nodeId === chain.self.nodeId) return
-  const local = ownCopy(chain, writer)
+  const local = ownReplica(chain, writer)
   while (progress.sentEnd < writer.next && !isWindowFull(chain, progress)) {
     const batches = store.read(writer.segment, progress.sentEnd, chain.settings.appendBytesMax)
     // Batches written in this step are not in the store yet. The next ack or tick sends them.
@@ -426,7 +426,7 @@ export function pump(turn: Turn, writer: Writer, progress: Progress): void {
 }
 
 /** Rewinds the replica's send position to `from`, and resends from there. */
-function sendAgain(turn: Turn, writer: Writer, progress: Progress, from: Offset): void {
+function sendAgain(turn: StepContext, writer: Writer, progress: Progress, from: Offset): void {
   progress.resentMs = turn.chain.pacedMs
   progress.resentEnd = Math.max(progress.resentEnd, progress.sentEnd) as Offset
   progress.sentEnd = from
@@ -436,7 +436,7 @@ function sendAgain(turn: Turn, writer: Writer, progress: Progress, from: Offset)
 
 // ── from the replicas
 
-export function onAck(turn: Turn, from: Peer, message: MessageOf<'ack'>): void {
+export function onAck(turn: StepContext, from: Peer, message: MessageOf<'ack'>): void {
   const { chain } = turn
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
@@ -463,7 +463,7 @@ export function onAck(turn: Turn, from: Peer, message: MessageOf<'ack'>): void {
   pump(turn, writer, progress)
 }
 
-export function onJournaled(turn: Turn, segment: SegmentId, end: Offset): void {
+export function onJournaled(turn: StepContext, segment: SegmentId, end: Offset): void {
   const writer = turn.chain.writers.get(segment)
   if (writer?.storedEnd == null || writer.phase === 'stopped' || end <= writer.storedEnd) return
   invariant(end <= writer.next, 'a journal has only what was appended')
@@ -471,7 +471,7 @@ export function onJournaled(turn: Turn, segment: SegmentId, end: Offset): void {
   settle(turn, writer)
 }
 
-function tellCommit(turn: Turn, { segment, epoch, commit }: Writer, progress: Progress): void {
+function tellCommit(turn: StepContext, { segment, epoch, commit }: Writer, progress: Progress): void {
   progress.toldCommit = commit
   send(turn, progress.nodeId, 'data', { type: 'commits', commits: [{ segment, epoch, commit }] })
 }
@@ -483,7 +483,7 @@ function progressOf(writer: Writer, from: Peer): Progress | undefined {
   return writer.replicas.find(({ nodeId, diskId }) => nodeId === from.nodeId && diskId === from.diskId)
 }
 
-export function onGap(turn: Turn, from: Peer, message: MessageOf<'gap'>): void {
+export function onGap(turn: StepContext, from: Peer, message: MessageOf<'gap'>): void {
   const { chain } = turn
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
@@ -499,7 +499,7 @@ export function onGap(turn: Turn, from: Peer, message: MessageOf<'gap'>): void {
   else if (!isOnItsWay) sendAgain(turn, writer, progress, message.end)
 }
 
-export function onUnfit(turn: Turn, from: Peer, message: MessageOf<'unfit'>): void {
+export function onUnfit(turn: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
   const writer = turn.chain.writers.get(message.segment)
   const progress = writer?.replicas.find(({ nodeId }) => nodeId === from.nodeId)
   if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
@@ -528,14 +528,14 @@ function indexBehind(entries: readonly Entry[], end: Offset): number {
 // ── commits and responses
 
 /** Called after an acknowledgement. Advances the commit offset, responds to producers and resumes buffered batches. */
-export function settle(turn: Turn, writer: Writer): void {
+export function settle(turn: StepContext, writer: Writer): void {
   advanceCommit(turn, writer)
   answerLocal(turn, writer)
   trim(writer)
   resumeProduces(turn, writer)
 }
 
-function advanceCommit(turn: Turn, writer: Writer): void {
+function advanceCommit(turn: StepContext, writer: Writer): void {
   const { chain } = turn
   // FREEZE: while the writer's own seal is in progress, no record after the proposed end may be acknowledged.
   if (isFrozen(writer)) return
@@ -545,14 +545,14 @@ function advanceCommit(turn: Turn, writer: Writer): void {
   const before = uncommittedBytes(writer)
   writer.commit = commit
   if (writer.roll !== null) writer.roll.advancedMs = chain.pacedMs
-  if (!isAlone(writer)) chain.unpublished.add(writer.segment)
-  learnCommit(turn, ownCopy(chain, writer), commit)
+  if (!hasNoRemoteReplicas(writer)) chain.unpublished.add(writer.segment)
+  learnCommit(turn, ownReplica(chain, writer), commit)
   const { entries } = writer
   while (writer.committed < entries.length && entries[writer.committed]!.end <= commit) {
     answerEntry(turn, writer, entries[writer.committed]!, true)
     writer.committed += 1
   }
-  if (!isAlone(writer)) chain.uncommittedBytes -= before - uncommittedBytes(writer)
+  if (!hasNoRemoteReplicas(writer)) chain.uncommittedBytes -= before - uncommittedBytes(writer)
 }
 
 export const isFrozen = (writer: Writer): boolean =>
@@ -574,10 +574,10 @@ function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
  * Responds to acks=1 produces once this node's disk has the batch. A cache copy is lost with the process, so in that
  * case one replica must have it.
  */
-function answerLocal(turn: Turn, writer: Writer): void {
+function answerLocal(turn: StepContext, writer: Writer): void {
   if (isFrozen(writer)) return
   const { entries } = writer
-  const durableEnd = writer.isCache ? longestEnd(writer) : ownCopy(turn.chain, writer).durableEnd
+  const durableEnd = writer.isCache ? longestEnd(writer) : ownReplica(turn.chain, writer).durableEnd
   // Without a lease another writer may have started, so only a commit proves that the batch is in the log.
   const vouches = hasLease(turn.chain)
   while (writer.local < entries.length && entries[writer.local]!.end <= durableEnd) {
@@ -589,7 +589,7 @@ function answerLocal(turn: Turn, writer: Writer): void {
 const longestEnd = ({ replicas, base, storedEnd }: Writer): number =>
   storedEnd ?? replicas.reduce<number>((end, { durableEnd }) => Math.max(end, durableEnd), base)
 
-function answerEntry(turn: Turn, writer: Writer, entry: Entry, isCommitted: boolean): void {
+function answerEntry(turn: StepContext, writer: Writer, entry: Entry, isCommitted: boolean): void {
   if (!entry.isAnswered && (isCommitted || entry.acks === 1)) {
     entry.isAnswered = true
     answer(turn, writer, entry.token, entry.base)
@@ -602,7 +602,7 @@ function answerEntry(turn: Turn, writer: Writer, entry: Entry, isCommitted: bool
   }
 }
 
-function answer(turn: Turn, { leaderEpoch }: Writer, token: number, base: Offset): void {
+function answer(turn: StepContext, { leaderEpoch }: Writer, token: number, base: Offset): void {
   turn.effects.push({ do: 'answer', token, result: { ok: true, base, leaderEpoch } })
 }
 
@@ -625,17 +625,17 @@ function trim(writer: Writer): void {
 
 // ── lost replicas
 
-export function loseReplica(turn: Turn, writer: Writer, progress: Progress, state: 'lost' | 'unfit'): void {
+export function loseReplica(turn: StepContext, writer: Writer, progress: Progress, state: 'lost' | 'unfit'): void {
   if (progress.state === state || progress.state === 'unfit') return
   progress.state = state
-  if (!isFrozen(writer)) askPlace(turn, writer, 'replica lost')
+  if (!isFrozen(writer)) requestPlacement(turn, writer, 'replica lost')
 }
 
 /**
  * Marks a lost replica as live again after it has responded. The batches that it missed are read from the store,
  * however many there are.
  */
-export function revive(turn: Turn, writer: Writer, progress: Progress): void {
+export function revive(turn: StepContext, writer: Writer, progress: Progress): void {
   if (progress.state !== 'lost') return
   progress.state = 'live'
   turn.chain.watched.add(writer.segment)
@@ -649,20 +649,20 @@ export function revive(turn: Turn, writer: Writer, progress: Progress): void {
 }
 
 /** Probes the lost replicas. They get no appends, so a periodic probe is how they can show that they are back. */
-export function probeLost(turn: Turn, writer: Writer): void {
+export function probeLost(turn: StepContext, writer: Writer): void {
   for (const progress of writer.replicas) {
     if (progress.state === 'lost' && progress.nodeId !== turn.chain.self.nodeId) probe(turn, writer, progress)
   }
 }
 
 /** Sends an append with only the commit offset. The response shows whether the replica is reachable and clean. */
-export function probe(turn: Turn, writer: Writer, progress: Progress): void {
-  const message = appendMessage(writer, ownCopy(turn.chain, writer), [], progress.hasAnswered)
+export function probe(turn: StepContext, writer: Writer, progress: Progress): void {
+  const message = appendMessage(writer, ownReplica(turn.chain, writer), [], progress.hasAnswered)
   progress.toldCommit = writer.commit
   send(turn, progress.nodeId, 'data', message)
 }
 
-export function askPlace(turn: Turn, writer: Writer, reason: SealReason): void {
+export function requestPlacement(turn: StepContext, writer: Writer, reason: SealReason): void {
   // Avoid only lost nodes. A node whose replica of this segment is unfit can still hold the next one.
   const avoid = writer.replicas.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId)
   const { place } = writer
@@ -683,7 +683,7 @@ export function isWaiting(writer: Writer): boolean {
   const { phase, place, roll, replicas, next, commit, isLeaseBound } = writer
   if (phase === 'stopped') return false
   if (phase === 'starting' || place !== null || roll !== null || writer.buffer.length > 0) return true
-  if (isAlone(writer)) return isLeaseBound && commit < next
+  if (hasNoRemoteReplicas(writer)) return isLeaseBound && commit < next
   return commit < next || replicas.some(({ state, durableEnd }) => state === 'live' && durableEnd < next)
 }
 
@@ -691,10 +691,10 @@ export function isWaiting(writer: Writer): boolean {
  * Resends appends that have had no response for `resendMs`. After a longer timeout, or with too large a backlog, the
  * replica is marked as lost.
  */
-export function watchReplicas(turn: Turn, writer: Writer): void {
+export function watchReplicas(turn: StepContext, writer: Writer): void {
   const { chain } = turn
   const { settings } = chain
-  if (writer.phase === 'stopped' || isAlone(writer)) return
+  if (writer.phase === 'stopped' || hasNoRemoteReplicas(writer)) return
   for (const progress of writer.replicas) {
     if (progress.state !== 'live' || progress.durableEnd >= writer.next) continue
     const isBehind =

@@ -5,7 +5,7 @@
 import { Command, CommanderError, Option } from 'commander'
 import { exitCodes } from '../base/errors.ts'
 import { type OptionDefinition, optionTable, settingsHelp } from '../server/settings/settings.ts'
-import { inOurWords, takeOtherOptions } from './terminal/command-aliases.ts'
+import { addOptionAliases, resolveAliases } from './terminal/command-aliases.ts'
 import { oneLine, say } from './terminal/say.ts'
 import { version } from './terminal/version.ts'
 import { verbs } from './verbs.ts'
@@ -27,7 +27,7 @@ async function run(words: readonly string[]): Promise<number> {
       exitCode = await start(flags)
     }),
   )
-  const asked = withVerb(inOurWords(words))
+  const asked = withVerb(resolveAliases(words))
   for (const { name, summary, load } of verbs) {
     if (asked[0] === name || (asked[0] === 'help' && asked[1] === name)) {
       await import('./client/lazy-schemas.ts')
@@ -36,7 +36,7 @@ async function run(words: readonly string[]): Promise<number> {
       takeClientConfig(program)
     } else program.command(name).description(summary)
   }
-  takeOtherOptions(program)
+  addOptionAliases(program)
   try {
     await program.parseAsync(asked, { from: 'user' })
   } catch (error) {

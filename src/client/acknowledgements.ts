@@ -3,7 +3,7 @@
  * next request.
  */
 import { nextTurn } from '../platform/real-time.ts'
-import { type QueueParts, Retries } from './retries.ts'
+import { CallRetries, type QueueDeps } from './retries.ts'
 import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
 
 interface Pending {
@@ -15,15 +15,15 @@ interface Pending {
 
 const batchMax = 5_000
 
-export class Acknowledgements {
-  readonly #parts: QueueParts
-  readonly #retries: Retries
+export class AcknowledgementBatcher {
+  readonly #parts: QueueDeps
+  readonly #retries: CallRetries
   #pending: Pending[] = []
   #sending: Promise<void> | null = null
 
-  constructor(parts: QueueParts) {
+  constructor(parts: QueueDeps) {
     this.#parts = parts
-    this.#retries = new Retries(parts)
+    this.#retries = new CallRetries(parts)
   }
 
   /** Resolves when the acknowledgement is durable. For a renewal, resolves with the lock's duration. */

@@ -3,7 +3,7 @@
  * the order of the calls, across retries.
  */
 import { nextTurn } from '../platform/real-time.ts'
-import { type QueueParts, Retries } from './retries.ts'
+import { CallRetries, type QueueDeps } from './retries.ts'
 import { type Added, type AddOutcome, isRetriable, type OutgoingRecord } from './transport.ts'
 
 /** One call of `add`. */
@@ -37,9 +37,9 @@ const recordsMax = 2_000
  */
 const sizeMax = 1 << 20
 
-export class Adds {
-  readonly #parts: QueueParts
-  readonly #retries: Retries
+export class JobBatcher {
+  readonly #parts: QueueDeps
+  readonly #retries: CallRetries
   /** Oldest first. The calls before `#first` are done. */
   #calls: Call[] = []
   #first = 0
@@ -50,9 +50,9 @@ export class Adds {
    */
   #progressMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: QueueParts) {
+  constructor(parts: QueueDeps) {
     this.#parts = parts
-    this.#retries = new Retries(parts)
+    this.#retries = new CallRetries(parts)
   }
 
   add(records: readonly OutgoingRecord[]): Promise<Added[]> {

@@ -1,22 +1,22 @@
 /** Validates the arguments that a program passes to a queue. A misspelt option is an error, not a silent default. */
 import { TidelogError } from '../base/errors.ts'
 
-export const wrongUse = (message: string): TidelogError => new TidelogError('USAGE', message)
+export const usageError = (message: string): TidelogError => new TidelogError('USAGE', message)
 
 export function checkOptions(options: unknown, known: readonly string[], owner: string): void {
-  if (typeof options !== 'object' || options === null) throw wrongUse(`${owner} needs an object.`)
+  if (typeof options !== 'object' || options === null) throw usageError(`${owner} needs an object.`)
   for (const name in options) {
-    if (!known.includes(name)) throw wrongUse(`${owner} has no option ${name}; it has ${known.join(', ')}.`)
+    if (!known.includes(name)) throw usageError(`${owner} has no option ${name}; it has ${known.join(', ')}.`)
   }
 }
 
 export function wholeNumber(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value
   const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`
-  throw wrongUse(`${name} must be a whole number ${range}, not ${typeof value === 'number' ? value : typeof value}.`)
+  throw usageError(`${name} must be a whole number ${range}, not ${typeof value === 'number' ? value : typeof value}.`)
 }
 
 export function nameOf(what: string, name: unknown): string {
   if (typeof name === 'string' && name !== '' && name.isWellFormed()) return name
-  throw wrongUse(`The name of a ${what} must be a string that is not empty.`)
+  throw usageError(`The name of a ${what} must be a string that is not empty.`)
 }

@@ -1,7 +1,7 @@
 /** Converts the value of a job to the bytes of a record, and back. */
 import { isUtf8 } from 'node:buffer'
 import { isUint8Array } from 'node:util/types'
-import { wrongUse } from './arguments.ts'
+import { usageError } from './arguments.ts'
 import { type Bytes, bufferOf, textOf } from './transport.ts'
 
 export interface Codec<T> {
@@ -24,14 +24,14 @@ const builtIn: Readonly<Record<string, ValueCodec<unknown>>> = {
     encode(value) {
       const text: string | undefined = isUint8Array(value) ? undefined : JSON.stringify(value)
       if (text !== undefined) return text
-      throw wrongUse("The value of a job cannot be written as JSON. For bytes, open the queue with codec: 'bytes'.")
+      throw usageError("The value of a job cannot be written as JSON. For bytes, open the queue with codec: 'bytes'.")
     },
     decode: bytes => JSON.parse(validText(bytes).replace(/^\ufeff/, '')),
   },
   string: {
     encode(value) {
       if (typeof value === 'string') return checkedBytes(value, 'The value of a job')
-      throw wrongUse("With codec: 'string', the value of a job must be a string.")
+      throw usageError("With codec: 'string', the value of a job must be a string.")
     },
     decode: validText,
   },
@@ -41,7 +41,7 @@ const builtIn: Readonly<Record<string, ValueCodec<unknown>>> = {
 export function codecOf<T>(codec: string | Codec<T> = 'json'): ValueCodec<T> {
   if (typeof codec === 'string' && Object.hasOwn(builtIn, codec)) return builtIn[codec] as ValueCodec<T>
   if (typeof codec === 'string' || typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
-    throw wrongUse("codec must be 'json', 'string', 'bytes' or an object with the functions encode and decode.")
+    throw usageError("codec must be 'json', 'string', 'bytes' or an object with the functions encode and decode.")
   }
   return {
     encode: value => checkedBytes(codec.encode(value), 'What the codec returns'),
@@ -53,7 +53,7 @@ export function codecOf<T>(codec: string | Codec<T> = 'json'): ValueCodec<T> {
 export function checkedBytes(bytes: unknown, what: string): Bytes {
   if (typeof bytes === 'string') return bytes.toWellFormed()
   if (isUint8Array(bytes)) return Buffer.from(bytes)
-  throw wrongUse(`${what} must be a string or a Uint8Array.`)
+  throw usageError(`${what} must be a string or a Uint8Array.`)
 }
 
 function validText(bytes: Bytes): string {

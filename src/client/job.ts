@@ -1,8 +1,8 @@
 /** One delivery of a record to this program. */
 import { asError, TidelogError } from '../base/errors.ts'
-import { checkOptions, wholeNumber, wrongUse } from './arguments.ts'
+import { checkOptions, usageError, wholeNumber } from './arguments.ts'
 import type { ValueCodec } from './codec.ts'
-import type { Lock, Locks } from './locks.ts'
+import type { JobLock, JobLocks } from './locks.ts'
 import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } from './transport.ts'
 
 export interface Job<T> {
@@ -50,11 +50,11 @@ export class LockedJob<T> implements Job<T> {
   readonly offset: number
   readonly timestampMs: number
   readonly attempt: number
-  readonly #lock: Lock
-  readonly #locks: Locks
+  readonly #lock: JobLock
+  readonly #locks: JobLocks
   #outcome: { readonly type: Acknowledgement['type']; readonly confirmed: Promise<void> } | null = null
 
-  constructor(topic: string, value: T, lock: Lock, locks: Locks) {
+  constructor(topic: string, value: T, lock: JobLock, locks: JobLocks) {
     const { key, partition, offset, timestampMs, deliveryCount } = lock.delivery
     this.value = value
     this.key = key === null ? null : textOf(key)
@@ -113,7 +113,7 @@ export class LockedJob<T> implements Job<T> {
 
   #finish(type: Acknowledgement['type'], delayMs?: number): Promise<void> {
     if (this.#outcome?.type === type) return this.#outcome.confirmed
-    if (this.#outcome !== null) throw wrongUse(`${type}() was called after ${this.#outcome.type}() of the same job.`)
+    if (this.#outcome !== null) throw usageError(`${type}() was called after ${this.#outcome.type}() of the same job.`)
     const { receipt } = this.#lock.delivery
     const acknowledgement = delayMs === undefined ? { receipt, type } : { receipt, type, delayMs }
     const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing)

@@ -1,12 +1,12 @@
 /** The job locks that a queue client holds. One timer renews them and detects those that have expired. */
 import { TidelogError } from '../base/errors.ts'
 import type { Timer } from '../io/clock.ts'
-import { Acknowledgements } from './acknowledgements.ts'
-import type { QueueParts } from './retries.ts'
+import { AcknowledgementBatcher } from './acknowledgements.ts'
+import type { QueueDeps } from './retries.ts'
 import type { Acknowledgement, Delivery } from './transport.ts'
 
 /** The lock of one delivery. */
-export class Lock {
+export class JobLock {
   readonly delivery: Delivery
   /**
    * Whether the lock is renewed automatically, as a worker's locks are. A job from `take()` is not, because the program
@@ -47,23 +47,23 @@ const checkMsMax = 1_000
 /** The fraction of a lock's duration after which it is renewed. The remaining time is for retries. */
 const renewAfter = 1 / 3
 
-export class Locks {
-  readonly #parts: QueueParts
-  readonly #acknowledgements: Acknowledgements
+export class JobLocks {
+  readonly #parts: QueueDeps
+  readonly #acknowledgements: AcknowledgementBatcher
   /** Renewals are sent separately from other acknowledgements, which wait for the broker's disk. */
-  readonly #renewals: Acknowledgements
-  readonly #held = new Set<Lock>()
+  readonly #renewals: AcknowledgementBatcher
+  readonly #held = new Set<JobLock>()
   #timer: Timer | null = null
   #checkMs = 0
 
-  constructor(parts: QueueParts) {
+  constructor(parts: QueueDeps) {
     this.#parts = parts
-    this.#acknowledgements = new Acknowledgements(parts)
-    this.#renewals = new Acknowledgements(parts)
+    this.#acknowledgements = new AcknowledgementBatcher(parts)
+    this.#renewals = new AcknowledgementBatcher(parts)
   }
 
-  hold(delivery: Delivery, isRenewed: boolean): Lock {
-    const lock = new Lock(delivery, isRenewed, this.#parts.clock.monotonicMs())
+  hold(delivery: Delivery, isRenewed: boolean): JobLock {
+    const lock = new JobLock(delivery, isRenewed, this.#parts.clock.monotonicMs())
     this.#held.add(lock)
     this.#watch(lock)
     return lock
@@ -73,12 +73,12 @@ export class Locks {
    * Accepts, releases or rejects a job. The acknowledgement is sent even if the lock seems to have expired, because
    * only the broker can decide that.
    */
-  finish(lock: Lock, acknowledgement: Acknowledgement): Promise<number> {
+  finish(lock: JobLock, acknowledgement: Acknowledgement): Promise<number> {
     this.#held.delete(lock)
     return this.#acknowledgements.send(acknowledgement)
   }
 
-  async renew(lock: Lock): Promise<void> {
+  async renew(lock: JobLock): Promise<void> {
     // Take the time before sending. The broker starts the new period later, so the client never assumes a longer lock
     // than the broker grants.
     const sinceMs = this.#parts.clock.monotonicMs()
@@ -100,7 +100,7 @@ export class Locks {
     for (const lock of this.#held) this.#lose(lock, new TidelogError('CLOSED', 'The queue is closed.'))
   }
 
-  #watch({ lockMs }: Lock): void {
+  #watch({ lockMs }: JobLock): void {
     const checkMs = Math.min(lockMs / checksPerLock, checkMsMax)
     if (this.#timer !== null && this.#checkMs <= checkMs) return
     this.#timer?.cancel()
@@ -123,7 +123,7 @@ export class Locks {
     }
   }
 
-  async #keep(lock: Lock): Promise<void> {
+  async #keep(lock: JobLock): Promise<void> {
     lock.isRenewing = true
     try {
       await this.renew(lock)
@@ -138,7 +138,7 @@ export class Locks {
    * Aborts the job's signal only if the lock is still held. A renewal that races with the job's own acknowledgement
    * also fails, but that is not a lost lock.
    */
-  #lose(lock: Lock, reason: TidelogError): void {
+  #lose(lock: JobLock, reason: TidelogError): void {
     if (this.#held.delete(lock)) lock.abort(reason)
   }
 }

@@ -2,13 +2,13 @@
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { Adds } from './adds.ts'
-import { checkOptions, nameOf, wholeNumber, wrongUse } from './arguments.ts'
+import { JobBatcher } from './adds.ts'
+import { checkOptions, nameOf, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
-import { Locks } from './locks.ts'
-import { type QueueParts, retrying } from './retries.ts'
-import { Takes, takeMax } from './takes.ts'
+import { JobLocks } from './locks.ts'
+import { type QueueDeps, retrying } from './retries.ts'
+import { JobFetcher, takeMax } from './takes.ts'
 import type {
   Added,
   Bytes,
@@ -131,12 +131,12 @@ export function queueOpener({ transport, clock = nodeClock, open }: QueueHost): 
 class OpenedQueue<T> implements Queue<T> {
   readonly topic: string
   readonly group: string
-  readonly #parts: QueueParts
+  readonly #parts: QueueDeps
   readonly #codec: ValueCodec<T>
   readonly #onClosed: () => void
-  readonly #adds: Adds
-  readonly #takes: Takes
-  readonly #locks: Locks
+  readonly #adds: JobBatcher
+  readonly #takes: JobFetcher
+  readonly #locks: JobLocks
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
   /** One controller for each `take()` call that is waiting, so that `close()` can end the wait. */
@@ -145,15 +145,15 @@ class OpenedQueue<T> implements Queue<T> {
   /** Set later than `#closing`, because handlers that are finishing may still add jobs. */
   #isClosed = false
 
-  constructor(parts: QueueParts, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
+  constructor(parts: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
     this.topic = parts.name.topic
     this.group = parts.name.group
     this.#parts = parts
     this.#codec = codec
     this.#onClosed = onClosed
-    this.#adds = new Adds(parts)
-    this.#takes = new Takes(parts)
-    this.#locks = new Locks(parts)
+    this.#adds = new JobBatcher(parts)
+    this.#takes = new JobFetcher(parts)
+    this.#locks = new JobLocks(parts)
     this.#source = {
       clock: parts.clock,
       onError,
@@ -228,7 +228,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
     if (typeof job !== 'object' || job === null || !('value' in job)) {
-      throw wrongUse("A job is an object with a value, as in add({ value: 'hello' }).")
+      throw usageError("A job is an object with a value, as in add({ value: 'hello' }).")
     }
     checkOptions(job, jobNames, 'A job')
     const { key = null, value, headers, delayMs = options.delayMs ?? 0 } = job

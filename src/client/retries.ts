@@ -6,7 +6,7 @@ import { keepAlive } from '../platform/real-time.ts'
 import { isRetriable, type QueueName, type Transport } from './transport.ts'
 
 /** The dependencies that all parts of one queue share. */
-export interface QueueParts {
+export interface QueueDeps {
   readonly name: QueueName
   readonly transport: Transport
   readonly clock: Clock
@@ -17,11 +17,11 @@ export interface QueueParts {
 const backoffMsMin = 20
 const backoffMsMax = 1_000
 
-export class Retries {
-  readonly #parts: Pick<QueueParts, 'clock' | 'timeoutMs'>
+export class CallRetries {
+  readonly #parts: Pick<QueueDeps, 'clock' | 'timeoutMs'>
   #failures = 0
 
-  constructor(parts: Pick<QueueParts, 'clock' | 'timeoutMs'>) {
+  constructor(parts: Pick<QueueDeps, 'clock' | 'timeoutMs'>) {
     this.#parts = parts
   }
 
@@ -56,8 +56,8 @@ export class Retries {
   }
 }
 
-export async function retrying<T>(parts: QueueParts, call: () => Promise<T>): Promise<T> {
-  const retries = new Retries(parts)
+export async function retrying<T>(parts: QueueDeps, call: () => Promise<T>): Promise<T> {
+  const retries = new CallRetries(parts)
   const sinceMs = parts.clock.monotonicMs()
   for (;;) {
     try {

@@ -4,7 +4,7 @@
  * handed to one of the request's takers, even if that taker has stopped waiting, so no job stays locked unnoticed.
  */
 import { setImmediate } from '../platform/real-time.ts'
-import { type QueueParts, Retries } from './retries.ts'
+import { CallRetries, type QueueDeps } from './retries.ts'
 import type { Delivery } from './transport.ts'
 
 interface Taker {
@@ -25,16 +25,16 @@ interface Taker {
 const pollMsMax = 10_000
 export const takeMax = 10_000
 
-export class Takes {
-  readonly #parts: QueueParts
-  readonly #retries: Retries
+export class JobFetcher {
+  readonly #parts: QueueDeps
+  readonly #retries: CallRetries
   #waiting: Taker[] = []
   #isScheduled = false
   #isPollingForWorkers = false
 
-  constructor(parts: QueueParts) {
+  constructor(parts: QueueDeps) {
     this.#parts = parts
-    this.#retries = new Retries(parts)
+    this.#retries = new CallRetries(parts)
   }
 
   /** Resolves with at least one job, or with none after `waitMs` or an abort. */

@@ -5,7 +5,7 @@
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
-import { checkOptions, wholeNumber, wrongUse } from './arguments.ts'
+import { checkOptions, usageError, wholeNumber } from './arguments.ts'
 import type { Job, LockedJob } from './job.ts'
 import { takeMax } from './takes.ts'
 import { type Delivery, isRetriable } from './transport.ts'
@@ -59,7 +59,7 @@ export class RunningWorker<T> implements Worker {
   #wake: (() => void) | null = null
 
   constructor(source: JobSource<T>, handler: Handler<T>, options: WorkOptions<T>) {
-    if (typeof handler !== 'function') throw wrongUse('work() needs a function that handles a job.')
+    if (typeof handler !== 'function') throw usageError('work() needs a function that handles a job.')
     checkOptions(options, ['concurrency', 'signal', 'onError'], 'work()')
     const { concurrency = 1, signal, onError = source.onError } = options
     this.#source = source

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
-import { type ArchivedRange, isReleased, type PartitionId, type Segment } from '../chain/segment.ts'
+import { isReleased, type PartitionId, type Segment, type UploadedRange } from '../chain/segment.ts'
 import { archives, type Command, encodeCommand, newestFeatureLevel } from './commands.ts'
 import { placeNext } from './control/placement.ts'
 import { Metadata } from './metadata.ts'
@@ -9,7 +9,7 @@ import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import { id, TestCluster } from './testing/cluster.ts'
 
 /** Three nodes, a topic, and three sealed segments of ten records. */
-class Archive extends TestCluster {
+class Tiering extends TestCluster {
   readonly topicId: TopicId
   readonly partition0: PartitionId
   #objects = 0
@@ -31,12 +31,12 @@ class Archive extends TestCluster {
     return { topicId: this.topicId, partition: 0, version: this.partition(this.partition0).version }
   }
 
-  range(base: number, end: number): ArchivedRange {
+  range(base: number, end: number): UploadedRange {
     const object = `p1-1-${this.#objects++}`
     return { object, position: 64, length: 100, base: base as Offset, end: end as Offset, crc: 1, etag: '' }
   }
 
-  archived(at: number, ...archive: readonly ArchivedRange[]): Command {
+  archived(at: number, ...archive: readonly UploadedRange[]): Command {
     return { do: 'setArchived', ...this.ref, segment: this.segment(at).id, archive }
   }
 
@@ -60,7 +60,7 @@ const object = (base: number, name: string) => `${folder}${String(base).padStart
 
 describe('what is archived of a segment', () => {
   it('follows from its base on without a gap, and only grows', () => {
-    const c = new Archive()
+    const c = new Tiering()
     assert.match(c.no(c.archived(0, c.range(1, 10))), /^INVALID: ranges follow each other/)
     assert.match(c.no(c.archived(0, c.range(0, 4), c.range(5, 10))), /^INVALID: ranges follow each other/)
     assert.match(c.no(c.archived(0, c.range(0, 5), c.range(4, 10))), /^INVALID: ranges follow each other/)
@@ -74,7 +74,7 @@ describe('what is archived of a segment', () => {
   })
 
   it('may be the beginning of an open segment, which then does not end before it', () => {
-    const c = new Archive()
+    const c = new Tiering()
     c.apply(c.archived(3, c.range(30, 45)))
     assert.throws(() => c.roll(c.partition0), /only what is committed was archived/)
   })
@@ -98,7 +98,7 @@ describe('what is archived of a segment', () => {
 
 describe('released copies', () => {
   it('are given up where the archive has the whole sealed segment, and never come back', () => {
-    const c = new Archive()
+    const c = new Tiering()
     assert.match(c.no(c.release(0)), /^INVALID: the archive does not have all of it/)
     assert.match(c.no(c.release(3)), /^STALE: the segment is open/)
     c.apply(c.archived(0, c.range(0, 10)))
@@ -111,7 +111,7 @@ describe('released copies', () => {
   })
 
   it('leave nothing to wait for when the log start passes them', () => {
-    const c = new Archive()
+    const c = new Tiering()
     for (const at of [0, 1]) {
       c.apply(c.archived(at, c.range(at * 10, at * 10 + 10)))
       c.apply(c.release(at))
@@ -124,7 +124,7 @@ describe('released copies', () => {
 
 describe('an archive that is given up', () => {
   it('goes where nodes have copies enough of the sealed segment, and its objects are condemned', () => {
-    const c = new Archive()
+    const c = new Tiering()
     c.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
     const forget = (at: number): Command => ({ do: 'forgetArchive', ...c.ref, segment: c.segment(at).id })
     c.apply(c.archived(0, c.range(0, 4), c.range(4, 10)))
@@ -143,7 +143,7 @@ describe('an archive that is given up', () => {
 
 describe('an object that no record names', () => {
   it('is condemned when another takes its place, with the state from which on that is so', () => {
-    const c = new Archive()
+    const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 4), c.range(4, 10)))
     c.apply(c.archived(0, c.range(0, 10)))
     const { applied } = c.metadata
@@ -159,11 +159,11 @@ describe('an object that no record names', () => {
   })
 
   it('is condemned with the segment that compaction replaces; the archive may have the new one', () => {
-    const c = new Archive()
+    const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 10)))
     const [first, second] = [c.segment(0), c.segment(1)]
     const facts = { bytes: 5, maxTimestamp: 1, checksum: 2, replicas: [] }
-    const replace = (archive: readonly ArchivedRange[]): Command => {
+    const replace = (archive: readonly UploadedRange[]): Command => {
       return { do: 'replaceSealed', ...c.ref, old: [first.id, second.id], compacted: { ...facts, archive } }
     }
     assert.match(c.no(replace([])), /^INVALID: fewer complete copies/)
@@ -174,7 +174,7 @@ describe('an object that no record names', () => {
   })
 
   it('goes with all others of its partition when the topic is deleted', () => {
-    const c = new Archive()
+    const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 4), c.range(4, 10)))
     const empty = c.createTopic(0xbb, 1)
     for (const topicId of [c.topicId, empty]) {
@@ -188,7 +188,7 @@ describe('an object that no record names', () => {
 
 describe('the cluster’s store', () => {
   it('is kept with its era, which never goes back; ids may be left out', () => {
-    const c = new Archive()
+    const c = new Tiering()
     c.apply({ do: 'setStore', url: 's3://logs/tide', era: 2 })
     assert.match(c.no({ do: 'setStore', url: 's3://other', era: 1 }), /^STALE: the cluster is in era 2/)
     const { nextSegmentId, nextProducerId } = c.metadata
@@ -200,7 +200,7 @@ describe('the cluster’s store', () => {
 
   it('is not written of while older programs may have to read the state', () => {
     assert.equal(encodeMetadata(new TestCluster().withNodes('').metadata).readUInt16BE(0), 1)
-    assert.equal(encodeMetadata(new Archive().metadata).readUInt16BE(0), 2)
+    assert.equal(encodeMetadata(new Tiering().metadata).readUInt16BE(0), 2)
   })
 })
 
@@ -210,7 +210,7 @@ describe('a partition that was restored from its archive', () => {
     [25, 25],
   ] as const) {
     it(`goes on where it ended, or at its log start: ${base}`, () => {
-      const c = new Archive(1)
+      const c = new Tiering(1)
       c.apply(c.archived(0, c.range(0, 10)))
       const topic = c.metadata.topics.get(c.topicId)
       const before = c.partition(c.partition0)

@@ -5,14 +5,14 @@
  */
 import type { Offset } from '../base/ids.ts'
 import {
-  type ArchivedRange,
   archivedEnd,
   isArchived,
-  isStored,
+  isDiskless,
   type Partition,
   type PartitionId,
   partitionKey,
   type Segment,
+  type UploadedRange,
 } from '../chain/segment.ts'
 import { type Refused, refused } from './outcome.ts'
 
@@ -20,7 +20,7 @@ import { type Refused, refused } from './outcome.ts'
  * Returns the segment with these uploaded ranges. The uploaded part may never shrink, because local replicas may have
  * been deleted in reliance on it. An open segment may be uploaded up to its commit offset, which only its writer knows.
  */
-export function withArchive(segment: Segment, archive: readonly ArchivedRange[]): Segment | Refused {
+export function withArchive(segment: Segment, archive: readonly UploadedRange[]): Segment | Refused {
   const { base, end, state } = segment
   if (state !== 'sealed' && state !== 'open') return refused('STALE', `the segment is ${state}`)
   let reached = base
@@ -34,7 +34,7 @@ export function withArchive(segment: Segment, archive: readonly ArchivedRange[])
 }
 
 /** Local retention: removes all replicas of a fully uploaded segment. From then on only the object store has it. */
-export function withoutCopies(segment: Segment): Segment | Refused {
+export function withoutReplicas(segment: Segment): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   if (!isArchived(segment)) return refused('INVALID', 'the archive does not have all of it')
   return segment.replicas.length === 0 ? segment : { ...segment, replicas: [], complete: [] }
@@ -46,7 +46,7 @@ export function withoutCopies(segment: Segment): Segment | Refused {
  */
 export function withoutArchive(segment: Segment, completeCopies: number): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
-  if (isStored(segment)) return refused('INVALID', 'a stored segment has no replica but a cache copy')
+  if (isDiskless(segment)) return refused('INVALID', 'a stored segment has no replica but a cache copy')
   if (completeCopies < segment.ackQuorum) return refused('INVALID', 'fewer complete copies than the quorum')
   return segment.archive.length === 0 ? segment : { ...segment, archive: [] }
 }
@@ -63,7 +63,7 @@ export const folderOfObjects = (id: PartitionId): string => `p/${partitionKey(id
 export const folderOfShared = (journal: number): string => `b/${journal}/`
 
 /** Whether the range is in a shared object, which also holds ranges of other partitions. */
-export const isShared = ({ object }: Pick<ArchivedRange, 'object'>): boolean => object.startsWith('b')
+export const isShared = ({ object }: Pick<UploadedRange, 'object'>): boolean => object.startsWith('b')
 
 /**
  * The key of a range's object, relative to the cluster's prefix. In the metadata, `object` is one letter for the kind

@@ -6,7 +6,7 @@
  * complete on the new nodes and have no replica on any other node.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
-import { isStored, needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
+import { isDiskless, needsNoReplica, type Partition, type ReplicationConfig, type Segment } from '../chain/segment.ts'
 import { replicationOf } from './replication.ts'
 
 /** A reassignment in progress, with Kafka's adding and removing replicas. */
@@ -73,12 +73,12 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
 export function replicasOf({ assignment, movedFrom, chain }: Partition): readonly NodeId[] {
   const written = chain.at(-1)?.replicas.map(({ nodeId }) => nodeId) ?? []
   const last = chain.at(-1)
-  if (last !== undefined && isStored(last)) return [last.writer]
+  if (last !== undefined && isDiskless(last)) return [last.writer]
   return assignment.length === 0 ? written : [...new Set([...assignment, ...movedFrom, ...written])]
 }
 
 /** Marks the reassignment as finished once all segments are on the assigned nodes. */
-export function withArrival(partition: Partition, context: Registered): Partition {
+export function withReassignmentFinished(partition: Partition, context: Registered): Partition {
   const { movedFrom, chain } = partition
   if (movedFrom.length === 0 || !chain.every(segment => isThere(partition, segment, context))) return partition
   return { ...partition, movedFrom: [] }
@@ -88,7 +88,7 @@ export function withArrival(partition: Partition, context: Registered): Partitio
 function isThere({ assignment }: Partition, segment: Segment, { nodes }: Registered): boolean {
   const { state, replicas, complete } = segment
   if (state === 'deleting' || needsNoReplica(segment)) return true
-  if (isStored(segment)) return state === 'sealed' || assignment.includes(segment.writer)
+  if (isDiskless(segment)) return state === 'sealed' || assignment.includes(segment.writer)
   if (state === 'sealing' || replicas.length !== assignment.length) return false
   return replicas.every(
     ({ nodeId, diskId }) =>

@@ -14,7 +14,7 @@ import {
 import {
   type ChangeContext,
   changePartition,
-  completeCopies,
+  completeReplicas,
   createPartition,
   type PartitionChange,
 } from './chain-changes.ts'
@@ -683,7 +683,7 @@ describe('whatever is ordered', () => {
       assert.ok(segment.leaderEpoch <= (following?.leaderEpoch as number))
       const was = before.chain.find(one => one.id === segment.id)
       // Where every complete copy's disk is lost, even the record of the last may go: what is left is no worse without it.
-      const hadCopy = was?.end === undefined || was.end === null || completeCopies(was, context) > 0
+      const hadCopy = was?.end === undefined || was.end === null || completeReplicas(was, context) > 0
       const isKept = (segment.complete?.length ?? 0) > 0 || isArchived(segment)
       if (segment.state === 'sealed' && hadCopy) assert.ok(isKept)
       if (was !== undefined) assert.ok(archivedEnd(segment) >= archivedEnd(was), 'what is archived stays so')

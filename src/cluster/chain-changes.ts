@@ -18,15 +18,14 @@ import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids
 import { unreachable } from '../base/invariant.ts'
 import type { ChainCommand } from '../chain/events.ts'
 import {
-  type ArchivedRange,
   ackQuorumOf,
   archivedBytes,
   archivedEnd,
   hasChecksum,
   isArchived,
+  isDiskless,
   isGivenUp,
-  isOfEarlierLife,
-  isStored,
+  isOfEarlierGeneration,
   needsNoReplica,
   type Partition,
   type Placement,
@@ -34,12 +33,13 @@ import {
   type ReplicationConfig,
   type SealReason,
   type Segment,
+  type UploadedRange,
   unsealed,
   wantedOfOpen,
   writesToCache,
 } from '../chain/segment.ts'
-import { withArchive, withoutArchive, withoutCopies } from './archived-segments.ts'
-import { withArrival } from './assignment.ts'
+import { withArchive, withoutArchive, withoutReplicas } from './archived-segments.ts'
+import { withReassignmentFinished } from './assignment.ts'
 import { type Refused, refused } from './outcome.ts'
 import type { NodeRole } from './record-tables.ts'
 
@@ -93,7 +93,7 @@ export interface Compacted {
   /** All of these replicas are complete. */
   readonly replicas: readonly Replica[]
   /** The uploaded ranges. If they cover the whole segment, no replicas are needed. */
-  readonly archive?: readonly ArchivedRange[] | undefined
+  readonly archive?: readonly UploadedRange[] | undefined
   /** A segment id that was reserved earlier. If 0 or absent, the next free id is used. */
   readonly id?: SegmentId | undefined
 }
@@ -112,7 +112,7 @@ export type PartitionChange =
   | ({
       readonly do: 'setArchived'
       readonly segment: SegmentId
-      readonly archive: readonly ArchivedRange[]
+      readonly archive: readonly UploadedRange[]
     } & Versioned)
   | ({ readonly do: 'releaseCopies' | 'forgetArchive'; readonly segment: SegmentId } & Versioned)
   | { readonly do: 'giveUpSegments'; readonly segments: readonly SegmentId[]; readonly areCorrupt: boolean }
@@ -144,7 +144,10 @@ export function changePartition(
   if (isStale) return refused('STALE', `the partition is at version ${partition.version}, not ${change.version}`)
   const changed = perform(partition, change, context)
   if (!changed.ok || changed.partition === partition) return changed
-  return { ...changed, partition: { ...withArrival(changed.partition, context), version: partition.version + 1 } }
+  return {
+    ...changed,
+    partition: { ...withReassignmentFinished(changed.partition, context), version: partition.version + 1 },
+  }
 }
 
 function perform(partition: Partition, change: PartitionChange, context: ChangeContext): Changed | Refused {
@@ -172,10 +175,10 @@ function perform(partition: Partition, change: PartitionChange, context: ChangeC
     case 'setArchived':
       return changeSegment(partition, change.segment, segment => withArchive(segment, change.archive))
     case 'releaseCopies':
-      return changeSegment(partition, change.segment, withoutCopies)
+      return changeSegment(partition, change.segment, withoutReplicas)
     case 'forgetArchive':
       return changeSegment(partition, change.segment, segment =>
-        withoutArchive(segment, completeCopies(segment, context)),
+        withoutArchive(segment, completeReplicas(segment, context)),
       )
     case 'giveUpSegments':
       return giveUpSegments(partition, change.segments, change.areCorrupt, context)
@@ -218,7 +221,7 @@ function sealAndOpen(partition: Partition, change: ChangeOf<'sealAndOpen'>, cont
   if (segment.writeEpoch !== change.epoch) return refused('STALE', `the segment’s epoch is ${segment.writeEpoch}`)
   // The writer would carry batches that it stamped with the previous cluster generation's leader epoch into the next
   // segment.
-  if (isOfEarlierLife(partition, segment))
+  if (isOfEarlierGeneration(partition, segment))
     return refused('STALE', 'the segment is of an earlier life, and is recovered')
   const isSameWriter =
     segment.writer === change.next.writer && segment.writerIncarnation === change.next.writerIncarnation
@@ -247,7 +250,7 @@ export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incar
   const copy = segment?.replicas[0]
   if (segment?.state !== 'open' || segment.replicas.length !== 1) return partition
   if (copy?.nodeId !== nodeId || copy.diskId !== diskId || writesToCache(segment)) return partition
-  if (isStored(segment)) return partition
+  if (isDiskless(segment)) return partition
   const nextEpoch = partition.nextEpoch + 1
   const resumed: Segment = { ...segment, writer: nodeId, writerIncarnation: incarnation, writeEpoch: nextEpoch }
   const version = partition.version + 1
@@ -259,7 +262,7 @@ function beginRecovery(partition: Partition, change: ChangeOf<'beginRecovery'>):
   const segment = unsealed(partition)
   if (segment?.id !== change.segment) return refused('STALE', 'it is not the segment that takes records')
   if (segment.writeEpoch !== change.epoch) return refused('STALE', `the segment’s epoch is ${segment.writeEpoch}`)
-  if (isStored(segment)) return refused('INVALID', 'a stored segment ends when its journal is taken in')
+  if (isDiskless(segment)) return refused('INVALID', 'a stored segment ends when its journal is taken in')
   const recoveryEpoch = partition.nextEpoch + 1
   const sealing: Segment = { ...segment, state: 'sealing', recoveryEpoch }
   return changed({ ...partition, nextEpoch: recoveryEpoch, chain: withLast(partition, sealing) }, recoveryEpoch)
@@ -286,7 +289,7 @@ function completeRecovery(
   return (
     (isUnclean ? null : whyNotEnd(least, segment, change.end)) ??
     (isUnclean ? null : whyNotComplete({ ...segment, replicas }, change.end, complete)) ??
-    whyNotSameBoot(change.complete, context) ??
+    whyNotSameIncarnation(change.complete, context) ??
     whyNotPlaced(partition.config, change.next, context) ??
     sealThenOpen(cutStart(partition, change.end), {
       sealed: { ...seal(segment, change), replicas, complete, sealReason },
@@ -447,7 +450,10 @@ function whyNotComplete(segment: Segment, end: Offset, complete: readonly NodeId
  * Refuses replicas whose node has restarted or changed its disk since it responded, because it may have lost the data
  * that it reported.
  */
-export function whyNotSameBoot(replicas: readonly Replica[], { nodes }: Pick<ChangeContext, 'nodes'>): Refused | null {
+export function whyNotSameIncarnation(
+  replicas: readonly Replica[],
+  { nodes }: Pick<ChangeContext, 'nodes'>,
+): Refused | null {
   for (const { nodeId, diskId, incarnation } of replicas) {
     const node = nodes.get(nodeId)
     if (node?.diskId !== diskId) return refused('STALE', `node ${nodeId} is on another disk`)
@@ -500,8 +506,9 @@ function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, contex
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   // Refuse a replica whose copying began before the segment stopped needing replicas. Accepting it would make repair
   // recreate all the others.
-  if (needsNoReplica(segment) || isStored(segment)) return refused('STALE', 'no node has to keep the segment any more')
-  const refusal = whyNotSameBoot([replica], context)
+  if (needsNoReplica(segment) || isDiskless(segment))
+    return refused('STALE', 'no node has to keep the segment any more')
+  const refusal = whyNotSameIncarnation([replica], context)
   if (refusal !== null) return refusal
   const replicas = withReplica(segment.replicas, replica)
   const complete = segment.complete ?? []
@@ -517,10 +524,10 @@ function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, contex
  */
 function withIncomplete(segment: Segment, replica: Replica, context: ChangeContext): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
-  const refusal = whyNotSameBoot([replica], context)
+  const refusal = whyNotSameIncarnation([replica], context)
   if (refusal !== null || segment.complete?.includes(replica.nodeId) !== true) return refusal ?? segment
   const rest = { ...segment, complete: segment.complete.filter(nodeId => nodeId !== replica.nodeId) }
-  return completeCopies(rest, context) === 0 ? refused('INVALID', 'it is the last complete replica') : rest
+  return completeReplicas(rest, context) === 0 ? refused('INVALID', 'it is the last complete replica') : rest
 }
 
 /**
@@ -549,7 +556,7 @@ function removeReplica(
   const replicas = segment.replicas.filter(({ nodeId }) => nodeId !== change.nodeId)
   const complete = (segment.complete ?? []).filter(nodeId => nodeId !== change.nodeId)
   const rest: Segment = { ...segment, replicas, complete }
-  const isLast = completeCopies(segment, context) > 0 ? completeCopies(rest, context) === 0 : replicas.length === 0
+  const isLast = completeReplicas(segment, context) > 0 ? completeReplicas(rest, context) === 0 : replicas.length === 0
   if (segment.state === 'sealed' && isLast && !isArchived(segment)) return refused('INVALID', 'it is the last copy')
   return changed(withoutGone(withSegment(partition, rest)))
 }
@@ -568,14 +575,14 @@ function removeSurplus(
   if (!removed.ok) return removed
   const [segment, rest] = [segmentOf(partition, id), segmentOf(removed.partition, id)]
   if (segment?.state !== 'sealed' || rest === undefined) return removed
-  const left = completeCopies(rest, context)
-  const isLess = left < completeCopies(segment, context)
+  const left = completeReplicas(rest, context)
+  const isLess = left < completeReplicas(segment, context)
   if (isLess && left < partition.config.replicas) return refused('INVALID', 'it is no more than the topic wants')
   return removed
 }
 
 /** Counts the complete replicas on disks that are still registered. */
-export function completeCopies(segment: Segment, { nodes }: Pick<ChangeContext, 'nodes'>): number {
+export function completeReplicas(segment: Segment, { nodes }: Pick<ChangeContext, 'nodes'>): number {
   const isThere = ({ nodeId, diskId }: Replica) => nodes.get(nodeId)?.diskId === diskId
   return segment.replicas.filter(replica => segment.complete?.includes(replica.nodeId) && isThere(replica)).length
 }
@@ -585,8 +592,8 @@ export function completeCopies(segment: Segment, { nodes }: Pick<ChangeContext, 
  * of a node that is merely down still counts.
  */
 export function isLost(segment: Segment, context: Pick<ChangeContext, 'nodes'>): boolean {
-  if (segment.state !== 'sealed' || isGivenUp(segment) || isArchived(segment) || isStored(segment)) return false
-  return completeCopies(segment, context) === 0
+  if (segment.state !== 'sealed' || isGivenUp(segment) || isArchived(segment) || isDiskless(segment)) return false
+  return completeReplicas(segment, context) === 0
 }
 
 /**
@@ -622,7 +629,7 @@ function replaceSealed(
   }
   if (run.some(segment => segment.state !== 'sealed')) return refused('INVALID', 'only sealed segments are compacted')
   if (run.some(isGivenUp)) return refused('INVALID', 'a segment that was given up is not compacted')
-  if (run.some(isStored)) return refused('INVALID', 'a stored segment is not compacted')
+  if (run.some(isDiskless)) return refused('INVALID', 'a stored segment is not compacted')
   // Never merge across leader epochs, because the chain records at which offset each leader epoch began.
   if (oldest.leaderEpoch !== newest.leaderEpoch) return refused('INVALID', 'a segment has one leader epoch')
   const { replicas, id = 0 as SegmentId } = compacted
@@ -632,7 +639,7 @@ function replaceSealed(
   if (new Set(replicas.map(({ nodeId }) => nodeId)).size !== replicas.length) {
     return refused('INVALID', 'a node has one copy')
   }
-  const refusal = whyNotSameBoot(replicas, context)
+  const refusal = whyNotSameIncarnation(replicas, context)
   if (refusal !== null) return refusal
   const whole: Segment = {
     ...newest,
@@ -697,7 +704,7 @@ function changeSegment(
 function advanceStart(partition: Partition, offset: Offset, { nodes }: ChangeContext): Changed | Refused {
   if (offset < partition.logStartOffset) return refused('INVALID', 'the log start does not go back')
   const newest = partition.chain.findLast(({ end }) => end !== null)
-  const mayMove = partition.config.replicas > 1 || nodes.size > 1 || partition.chain.slice(-2).some(isStored)
+  const mayMove = partition.config.replicas > 1 || nodes.size > 1 || partition.chain.slice(-2).some(isDiskless)
   const kept = mayMove ? newest : undefined
   return changed(withoutGone(withExpired({ ...partition, logStartOffset: offset }, kept)))
 }

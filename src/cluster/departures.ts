@@ -8,8 +8,15 @@
  * time.
  */
 import type { NodeId } from '../base/ids.ts'
-import { isStored, needsNoReplica, type Partition, type PartitionId, type Segment, unsealed } from '../chain/segment.ts'
-import { withArrival } from './assignment.ts'
+import {
+  isDiskless,
+  needsNoReplica,
+  type Partition,
+  type PartitionId,
+  type Segment,
+  unsealed,
+} from '../chain/segment.ts'
+import { withReassignmentFinished } from './assignment.ts'
 import { givenUp } from './chain-changes.ts'
 import { type CommandOf, offsetsTopicName, shrinking, transactionTopicName } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
@@ -104,7 +111,7 @@ function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId, level: number): 
 
 /** A diskless topic needs its replication factor only for segments from before it became diskless. */
 function nodesNeeded({ config, chain }: Partition): number {
-  const isReplicated = (one: Segment) => one.state !== 'deleting' && !isStored(one) && !needsNoReplica(one)
+  const isReplicated = (one: Segment) => one.state !== 'deleting' && !isDiskless(one) && !needsNoReplica(one)
   return config.flush !== 'store' || chain.some(isReplicated) ? config.replicas : 1
 }
 
@@ -176,7 +183,7 @@ export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
     const chain = partition.chain.map(segment => (isNamed(segment) ? without(segment) : segment))
     // A segment that is being deleted leaves the chain with its last replica.
     const first = chain.findIndex(({ state, replicas }) => state !== 'deleting' || replicas.length > 0)
-    return withArrival({ ...partition, chain: chain.slice(Math.max(first, 0)) }, metadata)
+    return withReassignmentFinished({ ...partition, chain: chain.slice(Math.max(first, 0)) }, metadata)
   })
 }
 
@@ -216,6 +223,9 @@ function replaceInAssignments(metadata: Metadata, nodeId: NodeId): void {
     if (!isNamed(partition)) return partition
     const assignment = replaced(partition.assignment)
     const movedFrom = assignment === null ? null : replaced(partition.movedFrom)
-    return withArrival({ ...partition, assignment: assignment ?? [], movedFrom: movedFrom ?? [] }, metadata)
+    return withReassignmentFinished(
+      { ...partition, assignment: assignment ?? [], movedFrom: movedFrom ?? [] },
+      metadata,
+    )
   })
 }

@@ -4,9 +4,9 @@ import {
   archivedEnd,
   fenceQuorumOf,
   isArchived,
+  isDiskless,
   isGivenUp,
   isInJournal,
-  isStored,
   type Partition,
   type PartitionId,
   type Replica,
@@ -67,7 +67,7 @@ export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holding
           if (segment.writer === nodeId || own !== undefined) open.push({ topic, partition, segment })
         } else if (segment.writer === nodeId && isInJournal(segment)) inJournal++
         if (segment.state !== 'sealed' || own === undefined || !exists(nodes, own)) continue
-        if (isArchived(segment) || isStored(segment)) {
+        if (isArchived(segment) || isDiskless(segment)) {
           bytesInStore += segment.bytes
           continue
         }
@@ -91,7 +91,7 @@ export interface SoleRange {
 
 /** Whether acknowledged records of the segment may be on no disk but this node's. */
 export function dependsOn(nodes: Nodes, segment: Segment, nodeId: NodeId): boolean {
-  if (isStored(segment)) return false
+  if (isDiskless(segment)) return false
   const existing = segment.replicas.filter(replica => exists(nodes, replica))
   if (!existing.some(replica => replica.nodeId === nodeId)) return false
   if (segment.end === null) return existing.length - 1 < fenceQuorumOf(segment)

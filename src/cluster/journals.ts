@@ -45,7 +45,7 @@ interface Uses {
   pending: number
 }
 
-export class Journals {
+export class JournalRegistry {
   readonly records = new Map<number, Journal>()
   /** The segments that use each journal. Derived from the chains. */
   readonly #uses = new Map<number, Uses>()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { PartitionId } from '../chain/segment.ts'
 import { newestFeatureLevel } from './commands.ts'
-import { lifeFrom } from './lives.ts'
+import { beginGenerationCommand } from './lives.ts'
 import type { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
 import { id, TestCluster } from './testing/cluster.ts'
@@ -20,7 +20,7 @@ function oldState(): { readonly cluster: TestCluster; readonly partition: Partit
 /** What a life makes of the same state that begins `atMs`. */
 function lifeOf({ metadata: state }: TestCluster, era: number, atMs: number): Metadata {
   const metadata = decodeMetadata(encodeMetadata(state))
-  assert.deepEqual(metadata.apply(lifeFrom(metadata, era, atMs), id(0xf00)), { ok: true, value: 0 })
+  assert.deepEqual(metadata.apply(beginGenerationCommand(metadata, era, atMs), id(0xf00)), { ok: true, value: 0 })
   return metadata
 }
 
@@ -64,7 +64,10 @@ describe('a new life', () => {
 
   it('is begun by the first of several nodes that take over together', () => {
     const { cluster, partition } = oldState()
-    const [one, other] = [lifeFrom(cluster.metadata, 2, nowMs), lifeFrom(cluster.metadata, 2, nowMs + 5000)]
+    const [one, other] = [
+      beginGenerationCommand(cluster.metadata, 2, nowMs),
+      beginGenerationCommand(cluster.metadata, 2, nowMs + 5000),
+    ]
     cluster.apply(one)
     const begun = numbersOf(cluster.metadata, partition)
     const outcome = cluster.metadata.apply(other, id(0xf00))

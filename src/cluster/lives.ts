@@ -13,7 +13,7 @@
  * a segment has only one leader epoch.
  */
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
-import { leaderEpochsOfLife } from '../chain/segment.ts'
+import { leaderEpochsPerGeneration } from '../chain/segment.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
 import { done, type Outcome, refused } from './outcome.ts'
@@ -36,11 +36,11 @@ export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadat
   nextSegmentId >= segmentId + skippedIds / 2
 
 /**
- * A deterministic request id for `beginLife`. Nodes that are restored at the same time may all propose a new generation
+ * A deterministic request id for `beginGeneration`. Nodes that are restored at the same time may all propose a new generation
  * before they see each other's proposals. With the same request id it is applied only once. Each generation skips
  * `skippedIds`, so no other generation gets this id, and in practice no random request id equals it.
  */
-export function requestOfLife(
+export function generationRequestId(
   { era }: CommandOf<'beginLife'>,
   { nextSegmentId }: Pick<Metadata, 'nextSegmentId'>,
 ): TopicId {
@@ -64,18 +64,22 @@ const timeEpochMax = 2 ** 30
 /** The minimum leader epoch of a generation that begins now. */
 export function leastLeaderEpoch(era: number, nowMs: number): number {
   const time = Math.floor((nowMs - epochsSinceMs) / epochMs)
-  return Math.min(Math.max(time, 0), timeEpochMax) + leaderEpochsOfLife * era
+  return Math.min(Math.max(time, 0), timeEpochMax) + leaderEpochsPerGeneration * era
 }
 
 /**
  * The new generation's leader epoch for a partition whose epoch in the older state is `newest`. It exceeds `newest`
  * even if the clock is behind.
  */
-export const leaderEpochInLife = (newest: number, from: number, era: number, least: number): LeaderEpoch =>
-  Math.max(newest + leaderEpochsOfLife * erasBetween(from, era), least) as LeaderEpoch
+export const leaderEpochInGeneration = (newest: number, from: number, era: number, least: number): LeaderEpoch =>
+  Math.max(newest + leaderEpochsPerGeneration * erasBetween(from, era), least) as LeaderEpoch
 
 /** Builds the command that begins a generation in existing metadata. `era` may equal the metadata's current era. */
-export function lifeFrom({ era: from }: Pick<Metadata, 'era'>, era: number, nowMs: number): CommandOf<'beginLife'> {
+export function beginGenerationCommand(
+  { era: from }: Pick<Metadata, 'era'>,
+  era: number,
+  nowMs: number,
+): CommandOf<'beginLife'> {
   return {
     do: 'beginLife',
     from,
@@ -100,7 +104,7 @@ export function setStore(metadata: Metadata, { url, era, skippedIds = 0 }: Comma
  * previous generation's leader epoch and accept no more appends. The controller has them recovered and the next
  * segments opened.
  */
-export function beginLife(
+export function beginGeneration(
   metadata: Metadata,
   { from, era, skippedIds, leaderEpoch: least }: CommandOf<'beginLife'>,
 ): Outcome {
@@ -110,6 +114,9 @@ export function beginLife(
   metadata.nextSegmentId += skippedIds
   metadata.nextProducerId += skippedIds
   forgetPeerAddresses(metadata)
-  metadata.changeAllPartitions(one => ({ ...one, leaderEpoch: leaderEpochInLife(one.leaderEpoch, from, era, least) }))
+  metadata.changeAllPartitions(one => ({
+    ...one,
+    leaderEpoch: leaderEpochInGeneration(one.leaderEpoch, from, era, least),
+  }))
   return done()
 }

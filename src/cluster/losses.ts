@@ -10,19 +10,26 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
   archivedBytes,
   archivedEnd,
+  isDiskless,
   isGivenUp,
   isReplica,
-  isStored,
-  leaderEpochsOfLife,
+  leaderEpochsPerGeneration,
   type Partition,
   type PartitionKey,
   partitionKey,
   type Segment,
   unsealed,
 } from '../chain/segment.ts'
-import { type ChangeContext, type Changed, givenUp, isLost, whyNotSameBoot, withSegment } from './chain-changes.ts'
+import {
+  type ChangeContext,
+  type Changed,
+  givenUp,
+  isLost,
+  whyNotSameIncarnation,
+  withSegment,
+} from './chain-changes.ts'
 import { type CommandOf, rejoins, repairs } from './commands.ts'
-import { beginLife } from './lives.ts'
+import { beginGeneration } from './lives.ts'
 import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'
@@ -51,7 +58,7 @@ const skippedEpochs = 1000
 export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCluster'>): Outcome {
   const { skippedIds, leaderEpoch } = command
   const { era } = metadata
-  const begun = beginLife(metadata, { do: 'beginLife', from: era, era, skippedIds, leaderEpoch })
+  const begun = beginGeneration(metadata, { do: 'beginLife', from: era, era, skippedIds, leaderEpoch })
   if (begun.ok) keepSurvivors(metadata, command)
   return begun
 }
@@ -137,8 +144,8 @@ export function takeBack(
 ): Changed | Refused {
   const at = partition.chain.findIndex(segment => segment.id === id)
   const segment = partition.chain[at]
-  if (segment === undefined || isStored(segment) || end < segment.base) return refused('STALE', 'the segment is gone')
-  const refusal = whyNotSameBoot([replica], metadata)
+  if (segment === undefined || isDiskless(segment) || end < segment.base) return refused('STALE', 'the segment is gone')
+  const refusal = whyNotSameIncarnation([replica], metadata)
   if (refusal !== null) return refusal
   if (segment.end === null) {
     const exists = segment.replicas.some(({ nodeId, diskId }) => metadata.nodes.get(nodeId)?.diskId === diskId)
@@ -173,7 +180,7 @@ export function takeBack(
  */
 const withNewLeaderEpochs = (partition: Partition): Partition => ({
   ...partition,
-  leaderEpoch: (partition.leaderEpoch + leaderEpochsOfLife) as LeaderEpoch,
+  leaderEpoch: (partition.leaderEpoch + leaderEpochsPerGeneration) as LeaderEpoch,
 })
 
 /** From level 13 on, the longest replica of an open segment may be on a disk that has rejoined. */
@@ -197,7 +204,7 @@ function withRemnants(partition: Partition, remnants: readonly Remnant[], contex
   )
   const open = unsealed(partition)
   // A diskless segment is sealed by the takeover of its journal instead.
-  const remnant = open === null || isStored(open) ? undefined : byId.get(open.id)
+  const remnant = open === null || isDiskless(open) ? undefined : byId.get(open.id)
   const sealed = { ...partition, chain }
   return open === null || remnant === undefined ? sealed : endOpenSegment(sealed, open, remnant, context.nowMs)
 }

@@ -38,12 +38,12 @@ import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from 
 import { setNodeState } from './departures.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
-import { Journals } from './journals.ts'
-import { beginLife, setStore } from './lives.ts'
+import { JournalRegistry } from './journals.ts'
+import { beginGeneration, setStore } from './lives.ts'
 import { recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
-import { rollOneCopy } from './one-copy.ts'
+import { rollSingleReplica } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
 import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
 import type { NodeRole } from './record-tables.ts'
@@ -169,7 +169,7 @@ export class Metadata {
    * everything that retention deletes.
    */
   readonly condemned = new Map<string, number>()
-  readonly journals = new Journals()
+  readonly journals = new JournalRegistry()
   /** The object store's URL, without credentials. Empty if the cluster never had one. */
   storeUrl = ''
   /** How often the cluster was restored from its object store or has continued from an older state. */
@@ -408,7 +408,9 @@ export class Metadata {
       case 'purgeTopic':
         return this.#purgeTopic(command.topicId)
       case 'rollOneCopy':
-        return this.#change(command, partition => rollOneCopy(partition, command, changeContext(this, command.nowMs)))
+        return this.#change(command, partition =>
+          rollSingleReplica(partition, command, changeContext(this, command.nowMs)),
+        )
       case 'openFirst':
       case 'sealAndOpen':
       case 'completeRecovery':
@@ -456,7 +458,7 @@ export class Metadata {
       case 'setStore':
         return setStore(this, command)
       case 'beginLife':
-        return beginLife(this, command)
+        return beginGeneration(this, command)
       case 'configureBrokers':
         return configureBrokers(this, command)
       case 'configureGroup':

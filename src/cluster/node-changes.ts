@@ -1,6 +1,6 @@
 /** The commands that change node records, and the feature level, which depends on those records. */
 import type { NodeId, TopicId } from '../base/ids.ts'
-import { isReplica, isStored, type Partition, type Segment } from '../chain/segment.ts'
+import { isDiskless, isReplica, type Partition, type Segment } from '../chain/segment.ts'
 import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
 import { dropReplicas } from './departures.ts'
 import { holdingsOf, neededCount } from './holdings.ts'
@@ -61,7 +61,7 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
 /** A node with only the broker role must hold no replica that counts, because its disk may be wiped at any time. */
 function whyNotBroker({ topics }: Metadata, node: Registration, isDrained: boolean): Refused | null {
   const { nodeId } = node
-  const counts = (segment: Segment) => segment.state !== 'deleting' && !isStored(segment) && isReplica(segment, node)
+  const counts = (segment: Segment) => segment.state !== 'deleting' && !isDiskless(segment) && isReplica(segment, node)
   const isNeeded = ({ chain, assignment, movedFrom }: Partition) =>
     [...assignment, ...movedFrom].includes(nodeId) || (!isDrained && chain.some(counts))
   const topic = [...topics.values()].find(({ isDeleting, partitions }) => !isDeleting && partitions.some(isNeeded))

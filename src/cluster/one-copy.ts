@@ -10,7 +10,7 @@ import type { CommandOf } from './commands.ts'
 import { type Refused, refused } from './outcome.ts'
 
 /** A placement with one replica, on the writer. An unregistered writer occurs only in tests from that time. */
-export function oneCopy(writer: NodeId, nodes: ReadonlyMap<NodeId, RegisteredNode>): Placement {
+export function singleReplicaPlacement(writer: NodeId, nodes: ReadonlyMap<NodeId, RegisteredNode>): Placement {
   const { diskId, incarnation } = nodes.get(writer) ?? { diskId: noTopicId as string as DiskId, incarnation: 0 }
   return {
     writer,
@@ -21,7 +21,7 @@ export function oneCopy(writer: NodeId, nodes: ReadonlyMap<NodeId, RegisteredNod
 }
 
 /** The legacy roll. The leader epoch rises only if the writer is another node, not if the same node restarted. */
-export function rollOneCopy(
+export function rollSingleReplica(
   partition: Partition,
   command: CommandOf<'rollOneCopy'>,
   context: { readonly nodes: ReadonlyMap<NodeId, RegisteredNode>; readonly nextSegmentId: SegmentId },
@@ -37,7 +37,7 @@ export function rollOneCopy(
   const writeEpoch = partition.nextEpoch + 1
   const complete = last.replicas.map(replica => replica.nodeId)
   const sealed = { ...last, end, state: 'sealed', bytes, maxTimestamp, complete } as const
-  const next = oneCopy(writer, context.nodes)
+  const next = singleReplicaPlacement(writer, context.nodes)
   const opened = openSegment({ id: context.nextSegmentId, base: end, leaderEpoch, writeEpoch, next, nowMs })
   const chain = [...partition.chain.slice(0, -1), sealed, opened]
   const version = partition.version + 1

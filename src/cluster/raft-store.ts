@@ -181,7 +181,7 @@ export class RaftStore {
       file.pins++
       this.#pins.push({ index, file })
     }
-    this.#journal.append(new RaftNote(kind, body, placed, durable))
+    this.#journal.append(new RaftJournalEntry(kind, body, placed, durable))
   }
 }
 
@@ -288,7 +288,7 @@ function atLeast(hardState: HardState, entries: readonly RaftEntry[], [self]: Me
 }
 
 /** A Raft record that is being appended to the journal. */
-class RaftNote implements JournalEntry {
+class RaftJournalEntry implements JournalEntry {
   readonly kind: JournalEntry['kind']
   readonly segmentId = 0
   readonly base = 0

@@ -9,7 +9,7 @@
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
   archivedEnd,
-  isStored,
+  isDiskless,
   type Partition,
   type Replica,
   type SealReason,
@@ -101,7 +101,7 @@ export function lacksReplicas(redundancy: Redundancy, wanted = redundancy.wanted
 /** The first call for a partition record takes time proportional to its chain, so callers cache the result. */
 export function redundancyOf(record: Partition, nodes: NodeStates, nowMs: number): Redundancy {
   const { chain, logStartOffset } = record
-  const tally = new Tally(record, nodes, nowMs)
+  const tally = new RedundancyCounter(record, nodes, nowMs)
   const count = (segment: Segment, bytes: number, sealedAtMs: number) => {
     // The newest sealed segment is kept below the log start offset, because the next writer needs its producer state.
     const isExpired = (segment.end as Offset) <= logStartOffset
@@ -135,7 +135,7 @@ interface Verdict {
   readonly lacking: readonly NodeId[] | null
 }
 
-class Tally {
+class RedundancyCounter {
   readonly #record: Partition
   readonly #nodes: NodeStates
   readonly #nowMs: number
@@ -190,7 +190,7 @@ class Tally {
 
   result(): Redundancy {
     const open = unsealed(this.#record)
-    if (open !== null && !isStored(open) && !open.replicas.some(replica => this.#exists(replica)))
+    if (open !== null && !isDiskless(open) && !open.replicas.some(replica => this.#exists(replica)))
       this.#noteUnreadable(open)
     const last = this.#record.chain.at(-1)
     const acknowledging = (last?.replicas ?? []).filter(replica => this.#counts(replica)).map(({ nodeId }) => nodeId)

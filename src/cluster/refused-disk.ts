@@ -1,7 +1,7 @@
 /** The cluster does not accept a node's data directory as it is (docs/internals/decisions/0074-a-refused-disk-rejoins.md). */
 import { TidelogError } from '../base/errors.ts'
 
-export class RefusedDisk extends TidelogError {
+export class RefusedDiskError extends TidelogError {
   /**
    * True if the directory lacks writes that the node had confirmed to other nodes. Otherwise the cluster has merely
    * continued without it.

@@ -3,9 +3,9 @@
  * The old segments' objects are condemned, like all objects that no record refers to any more.
  */
 import type { SegmentId } from '../base/ids.ts'
-import { ackQuorumOf, isArchived, isGivenUp, isStored, type Partition, type Segment } from '../chain/segment.ts'
+import { ackQuorumOf, isArchived, isDiskless, isGivenUp, type Partition, type Segment } from '../chain/segment.ts'
 import { withArchive } from './archived-segments.ts'
-import { type Changed, whyNotSameBoot } from './chain-changes.ts'
+import { type Changed, whyNotSameIncarnation } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
 import { type Refused, refused } from './outcome.ts'
@@ -23,7 +23,7 @@ export function rewriteSealed(metadata: Metadata, partition: Partition, command:
   const [oldest, newest] = [run[0], run.at(-1)]
   if (oldest === undefined || newest === undefined || old.some((one, i) => run[i]?.id !== one))
     return refused('UNKNOWN', 'these segments do not follow each other')
-  const refusal = whyNotRewritten(run, command) ?? whyNotSameBoot(replicas, metadata)
+  const refusal = whyNotRewritten(run, command) ?? whyNotSameIncarnation(replicas, metadata)
   if (refusal !== null) return refusal
   if (id < 0 || id >= metadata.nextSegmentId || partition.chain.some(segment => segment.id === id))
     return refused('INVALID', 'a segment has an id of its own')
@@ -56,9 +56,9 @@ function whyNotRewritten(run: readonly Segment[], { replicas, bytes, cleanedTo }
   if (run.some(one => one.state !== 'sealed' || isGivenUp(one))) return invalid('only sealed segments are rewritten')
   // Never merge across leader epochs, because the chain records at which offset each leader epoch began.
   if (new Set(run.map(one => one.leaderEpoch)).size > 1) return invalid('a segment has one leader epoch')
-  if (new Set(run.map(isStored)).size > 1) return invalid('stored and replicated segments stay apart')
+  if (new Set(run.map(isDiskless)).size > 1) return invalid('stored and replicated segments stay apart')
   if (new Set(replicas.map(({ nodeId }) => nodeId)).size < replicas.length) return invalid('a node has one copy')
-  if (replicas.length > 0 && (cleanedTo < 0 || run.some(isStored))) return invalid('it stays in the object store')
+  if (replicas.length > 0 && (cleanedTo < 0 || run.some(isDiskless))) return invalid('it stays in the object store')
   // Segments that are still in a journal must keep their ids, because a takeover identifies them by id.
   if (replicas.length === 0 && !run.every(isArchived)) return invalid('a segment is not uploaded yet')
   if (cleanedTo >= 0) return null

@@ -7,7 +7,7 @@ import type { Membership } from '../raft/membership.ts'
 import { decodeRecord, encodeRecord } from '../wire/on-disk.ts'
 import { type Command, encodeCommand, newestFeatureLevel } from './commands.ts'
 import { Metadata } from './metadata.ts'
-import { decodeMetadata, encodeMetadata, fromFile, metadataFile, startsIn, toFile } from './snapshot.ts'
+import { decodeMetadata, encodeMetadata, fromFile, incarnationIn, metadataFile, toFile } from './snapshot.ts'
 import { anyStep, commandFor, prelude } from './testing/arbitraries.ts'
 
 const id = (number: number) => number.toString(16).padStart(32, '0') as TopicId
@@ -78,8 +78,8 @@ describe('a snapshot', () => {
       fc.property(history(40), steps => {
         const metadata = machineAfter(steps)
         const saved = encodeMetadata(metadata)
-        for (const [nodeId, { incarnation }] of metadata.nodes) assert.equal(startsIn(saved, nodeId), incarnation)
-        assert.equal(startsIn(saved, 99 as NodeId), 0)
+        for (const [nodeId, { incarnation }] of metadata.nodes) assert.equal(incarnationIn(saved, nodeId), incarnation)
+        assert.equal(incarnationIn(saved, 99 as NodeId), 0)
       }),
       { numRuns: 50 },
     )

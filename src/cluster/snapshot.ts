@@ -8,7 +8,7 @@ import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { Partition, ReplicationConfig, Segment, SegmentState } from '../chain/segment.ts'
 import { StepMeter, type Steps } from '../io/steps.ts'
-import { decodeSound } from '../log/whole-file.ts'
+import { decodeOrThrowCorrupt } from '../log/whole-file.ts'
 import type { Snapshot } from '../raft/events.ts'
 import type { Membership } from '../raft/membership.ts'
 import type { HardState } from '../raft/storage.ts'
@@ -44,7 +44,7 @@ import { wantedOf } from './assignment.ts'
 import { archives, newestFeatureLevel, security, tooNew } from './commands.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
-import { oneCopy } from './one-copy.ts'
+import { singleReplicaPlacement } from './one-copy.ts'
 import type { Outcome, Refusal } from './outcome.ts'
 import {
   acl,
@@ -272,7 +272,12 @@ export function decodeMetadata(encoded: Buffer): Metadata {
     decodedOnce.delete(encoded)
     return restore(known)
   }
-  const { topics, ...state } = decodeSound(metadataState, encoded.subarray(2), 'the metadata', versionOf(encoded))
+  const { topics, ...state } = decodeOrThrowCorrupt(
+    metadataState,
+    encoded.subarray(2),
+    'the metadata',
+    versionOf(encoded),
+  )
   const decoded = { ...state, topics: topics.map(toTopic) }
   decodedOnce.set(encoded, decoded)
   return restore(decoded)
@@ -298,7 +303,7 @@ export function* decodeTopicsInSteps(encoded: Buffer): Steps<Map<TopicId, Topic>
 
 /** The request id of the last command whose outcome the snapshot remembers. */
 export function lastRequestIn(encoded: Buffer): TopicId | undefined {
-  const { outcomes } = decodeSound(metadataState, encoded.subarray(2), 'the metadata', versionOf(encoded))
+  const { outcomes } = decodeOrThrowCorrupt(metadataState, encoded.subarray(2), 'the metadata', versionOf(encoded))
   return outcomes.at(-1)?.requestId
 }
 
@@ -319,7 +324,7 @@ function versionOf(encoded: Buffer): number {
  * A node's incarnation (its number of starts) according to a snapshot. Nodes come first in the encoding, so the
  * potentially long rest is not read.
  */
-export function startsIn(encoded: Buffer, id: NodeId): number {
+export function incarnationIn(encoded: Buffer, id: NodeId): number {
   const head = message({ name: 'MetadataState', ...onDisk, versions: metadataState.versions, body: stateHead })
   const state = readHead(head, versionOf(encoded), new WireReader(ropeOf(encoded.subarray(2))))
   checkLevel(state)
@@ -480,7 +485,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
     partitions: topic.partitions.map(partition => ({
       ...partition,
       chain: partition.chain.map(segment => {
-        const { writer, writerIncarnation, replicas } = oneCopy(segment.writer, nodes)
+        const { writer, writerIncarnation, replicas } = singleReplicaPlacement(segment.writer, nodes)
         return { ...segment, writerIncarnation, replicas, complete: segment.end < 0 ? null : [writer] }
       }),
     })),

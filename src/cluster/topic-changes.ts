@@ -1,11 +1,11 @@
 /** The commands that create a topic, add partitions to it, configure it and assign its replicas. */
 import type { NodeId, SegmentId, TopicId } from '../base/ids.ts'
 import type { Partition, Placement, ReplicationConfig } from '../chain/segment.ts'
-import { assign, wantedOf, withArrival } from './assignment.ts'
+import { assign, wantedOf, withReassignmentFinished } from './assignment.ts'
 import { type ChangeContext, changePartition, createPartition, openSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata, Topic } from './metadata.ts'
-import { oneCopy } from './one-copy.ts'
+import { singleReplicaPlacement } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { replicationOf } from './replication.ts'
 
@@ -88,7 +88,7 @@ export function assignReplicas(metadata: Metadata, command: CommandOf<'assignRep
   if ('ok' in assignments) return assignments
   const partitions = topic.partitions.map((one, index) => {
     const nodes = assignments.get(index)
-    return nodes === undefined ? one : withArrival(assign(one, nodes, metadata), metadata)
+    return nodes === undefined ? one : withReassignmentFinished(assign(one, nodes, metadata), metadata)
   })
   const [first] = partitions as [Partition]
   const isUniform = partitions.every(({ assignment }) => assignment.length === first.assignment.length)
@@ -147,7 +147,7 @@ function openOneCopies(
   replication: ReplicationConfig,
 ): Partition[] {
   const partition = createPartition(replication)
-  const next = oneCopy(command.writer as NodeId, metadata.nodes)
+  const next = singleReplicaPlacement(command.writer as NodeId, metadata.nodes)
   const { leaderEpoch, logStartOffset: base } = partition
   return Array.from({ length: command.partitions }, (_, index) => {
     const id = (metadata.nextSegmentId + index) as SegmentId

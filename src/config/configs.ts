@@ -14,7 +14,7 @@ import type { CompactionSettings, ScrubSettings } from './compaction-settings.ts
 import { kafkaOnlyBrokerConfigs } from './kafka-only-broker-configs.ts'
 import { nearestName } from './nearest-name.ts'
 import { notStoredText, tieringConflict } from './tiering-rules.ts'
-import { type ArchiveSettings, archiveSettings } from './tiering-settings.ts'
+import { archiveSettings, type TieringSettings } from './tiering-settings.ts'
 import {
   type ConfigDefinition,
   type Synonym,
@@ -83,7 +83,7 @@ export interface BrokerSettings {
   readonly transactionTopicReplicationFactor: number
   readonly transactionTopicMinInsyncReplicas: number
   readonly transactionTopicSegmentBytes: number
-  readonly archive: ArchiveSettings
+  readonly archive: TieringSettings
   readonly access: AccessSettings
   /** Null if OAUTHBEARER authentication is not configured. */
   readonly tokens: TokenSettings | null

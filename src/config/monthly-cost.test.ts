@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { amazonsReplicationPrices, imaginedLoad, type Load, monthlyCost } from './monthly-cost.ts'
+import { amazonsReplicationPrices, assumedLoad, type Load, monthlyCost } from './monthly-cost.ts'
 import { amazonsPrices, pricesOf } from './store-prices.ts'
 
 const atAmazon = (load: Load) => monthlyCost(load, pricesOf(amazonsPrices), amazonsReplicationPrices)
@@ -14,7 +14,7 @@ test('a month has 30 days; replication sends each byte to two other zones, and k
 })
 
 test('a thin load pays for four puts a second at each node, and is cheaper replicated; a heavy one is not', () => {
-  const [thin, heavy] = [0.1e6, 100e6].map(bytes => atAmazon(imaginedLoad(bytes, 0, 3)))
+  const [thin, heavy] = [0.1e6, 100e6].map(bytes => atAmazon(assumedLoad(bytes, 0, 3)))
   assert.ok(thin !== undefined && heavy !== undefined)
   assert.equal(Math.round(thin.store.put.count / 2_592_000), 12)
   assert.ok(thin.store.dollars > thin.replicated.dollars && heavy.store.dollars < heavy.replicated.dollars / 20)

@@ -1,7 +1,7 @@
 /**
  * Computes the monthly cost of a load in the object store, and its cost if it were replicated over three zones. Pure.
  */
-import { dollarsOfRoom, type StorePrices } from './store-prices.ts'
+import { type StorePrices, storageDollars } from './store-prices.ts'
 import { archiveSettings } from './tiering-settings.ts'
 
 /** AWS's list prices in us-east-1: dollars for a GB between two zones (0.01 at each end), and for a GB-month of a gp3 disk. */
@@ -28,7 +28,7 @@ export function monthlyCost(load: Load, prices: StorePrices, replicationPrices: 
     put: requestsOf('put'),
     get: requestsOf('get'),
     list: requestsOf('list'),
-    storage: { bytes: load.storedBytes, dollars: dollarsOfRoom(prices, load.storedBytes, monthDays) },
+    storage: { bytes: load.storedBytes, dollars: storageDollars(prices, load.storedBytes, monthDays) },
   }
   const priced = (bytes: number, price: number) => ({ bytes, dollars: (bytes / gigabyte) * price })
   const replicated = {
@@ -57,7 +57,7 @@ export type MonthlyCost = ReturnType<typeof monthlyCost>
  * Estimates the load of diskless topics with the default configs and no journal volume. Assumes that producers never
  * pause and that consumers read from the cache.
  */
-export function imaginedLoad(bytesPerSecond: number, retentionHours: number, nodes: number): Load {
+export function assumedLoad(bytesPerSecond: number, retentionHours: number, nodes: number): Load {
   const { ackMs, journalObjectBytes, sharedMs, sharedBytes, objectBytes } = archiveSettings
   const putsOf = (everyMs: number, bytes: number) => Math.max((nodes * 1000) / everyMs, bytesPerSecond / bytes)
   const shared = putsOf(sharedMs, sharedBytes)

@@ -16,7 +16,7 @@ const gigabyte = 1e9
 const daysOfMonth = 30
 
 /** The cost of storing `bytes` for `days`. A caller that has byte-days passes them as `bytes`. */
-export function dollarsOfRoom({ gigabyteMonth }: StorePrices, bytes: number, days = 1): number {
+export function storageDollars({ gigabyteMonth }: StorePrices, bytes: number, days = 1): number {
   return ((bytes * days) / gigabyte / daysOfMonth) * gigabyteMonth
 }
 

@@ -1,5 +1,5 @@
 /** The settings of tiered storage and diskless topics, parsed from broker configs. */
-export interface ArchiveSettings {
+export interface TieringSettings {
   /** The interval between two checks for work. */
   readonly taskIntervalMs: number
   /** The rate limits for uploads and for reads from the object store. Infinite for no limit. */
@@ -36,7 +36,7 @@ export interface ArchiveSettings {
   readonly relayObjectBytesMin: number
 }
 
-export const archiveSettings: ArchiveSettings = {
+export const archiveSettings: TieringSettings = {
   taskIntervalMs: 30_000,
   copyBytesPerSecond: Number.POSITIVE_INFINITY,
   fetchBytesPerSecond: Number.POSITIVE_INFINITY,

@@ -4,7 +4,7 @@
  */
 import { keepAlive } from '../platform/real-time.ts'
 
-export class Awake {
+export class ProcessKeepAlive {
   #underWay = 0
   #release: (() => void) | null = null
 

@@ -7,7 +7,7 @@ import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import type { Broker as BrokerCore } from '../broker/broker.ts'
 import { batchesOf } from '../broker/gateway/add-records.ts'
-import type { Door } from '../broker/gateway/gateway.ts'
+import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { NewRecord } from '../broker/gateway/new-records.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { loadIdentity } from '../cluster/identity.ts'
@@ -22,23 +22,23 @@ import { makeDataDir } from '../server/data-dir/data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
 import { Server } from '../server/server.ts'
 import type { Reopening } from '../server/stateless.ts'
-import { Awake } from './awake.ts'
+import { ProcessKeepAlive } from './awake.ts'
 import { type Call, CallRecorder } from './calls.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
-import { Fate } from './fate.ts'
+import { FatalErrorState } from './fate.ts'
 import { Faults } from './faults.ts'
-import { Gate } from './gate.ts'
+import { ListenerGate } from './gate.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
-import { directoryPlace, type Kept, memoryPlace, type Place } from './place.ts'
+import { directoryStorage, type EmbeddedStorage, memoryStorage, type StorageSnapshot } from './place.ts'
 import { embeddedTransport } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
 import { withStore } from './store.ts'
 import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
-import { changeRule, type GivenUsers, putUser, type Rule, removeUser, settleUsers } from './users.ts'
-import { Window } from './window.ts'
+import { changeAcl, createMissingUsers, type GivenUsers, putUser, type Rule, removeUser } from './users.ts'
+import { InFlightWindow } from './window.ts'
 
 /** Options of `createTopic`. */
 export interface TopicOptions {
@@ -71,15 +71,15 @@ export interface LagOptions {
 
 /** A saved broker state. It is valid only for the broker that created it, and is deleted when that broker closes. */
 export class Snapshot {
-  readonly #kept: Kept
+  readonly #kept: StorageSnapshot
 
   /** Use the broker's `snapshot()` to create one. */
-  constructor(kept: Kept) {
+  constructor(kept: StorageSnapshot) {
     this.#kept = kept
   }
 
   /** @internal */
-  get kept(): Kept {
+  get kept(): StorageSnapshot {
     return this.#kept
   }
 }
@@ -123,7 +123,7 @@ const appendBytesMax = 4 << 20
 export async function startBroker(options: BrokerStartOptions = {}): Promise<EmbeddedBroker> {
   const checked = checkOptions(options)
   return withWorkingSockets(() =>
-    new Awake().during(async () => {
+    new ProcessKeepAlive().during(async () => {
       const { options: given, removeStore } = await withStore(checked)
       try {
         return await EmbeddedBroker.start(given, options.onFatal, undefined, removeStore)
@@ -146,18 +146,18 @@ export class EmbeddedBroker implements AsyncDisposable {
    */
   readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.withGateway(work)) })
   readonly #server: Server
-  readonly #place: Place
-  readonly #gate: Gate
+  readonly #place: EmbeddedStorage
+  readonly #gate: ListenerGate
   readonly #recorder: CallRecorder
   readonly #faults: Faults
-  readonly #fate: Fate
+  readonly #fate: FatalErrorState
   readonly #isMember: boolean
   readonly #isStateless: boolean
   readonly #removeStore: () => Promise<void>
   readonly #users: GivenUsers
   readonly #tls: EmbeddedTls | null
   /** The cached gateway of the current broker instance, which a reset replaces. */
-  #door: { readonly of: BrokerCore; readonly door: Door } | null = null
+  #door: { readonly of: BrokerCore; readonly door: Gateway } | null = null
   readonly #snapshots = new WeakSet<Snapshot>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
@@ -165,11 +165,11 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   private constructor(parts: {
     server: Server
-    place: Place
-    gate: Gate
+    place: EmbeddedStorage
+    gate: ListenerGate
     recorder: CallRecorder
     faults: Faults
-    fate: Fate
+    fate: FatalErrorState
     isMember: boolean
     options: CheckedOptions
     removeStore: () => Promise<void>
@@ -197,16 +197,16 @@ export class EmbeddedBroker implements AsyncDisposable {
     const { dir, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
     // The directory must exist before its disk is inspected.
     if (dir !== null) await makeDataDir(dir)
-    const place = dir === null ? memoryPlace(memoryBytesMax, nodeRandom) : directoryPlace(dir, nodeRandom)
+    const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
     const recorder = new CallRecorder(callsMax, nodeClock.nowMs)
-    const opened: { server: Server | null; gate: Gate | null; broker: EmbeddedBroker | null } = {
+    const opened: { server: Server | null; gate: ListenerGate | null; broker: EmbeddedBroker | null } = {
       server: null,
       gate: null,
       broker: null,
     }
     const faults = new Faults(nodeClock, () => opened.server?.dropConnections())
     const failed = new AbortController()
-    const fate = new Fate(error => {
+    const fate = new FatalErrorState(error => {
       // Rejects a start that is still waiting for other brokers.
       failed.abort(error)
       onFatal?.(error)
@@ -226,10 +226,10 @@ export class EmbeddedBroker implements AsyncDisposable {
         usesAddOns: false,
         sizes,
         service: broker => {
-          opened.gate = new Gate(nodeClock, broker)
+          opened.gate = new ListenerGate(nodeClock, broker)
           return opened.gate
         },
-        pass: work => (opened.gate as Gate).pass(work),
+        pass: work => (opened.gate as ListenerGate).pass(work),
       },
       signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
       reopening: member?.reopening ?? {
@@ -246,7 +246,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     opened.broker = new EmbeddedBroker({
       server,
       place,
-      gate: opened.gate as Gate,
+      gate: opened.gate as ListenerGate,
       recorder,
       faults,
       fate,
@@ -258,7 +258,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     try {
       // A cluster creates its users when all of its brokers run.
       await fate.unlessMet(async () =>
-        member === undefined ? settleUsers(server.engine.security, options.users) : null,
+        member === undefined ? createMissingUsers(server.engine.security, options.users) : null,
       )
     } catch (error) {
       await broker.close()
@@ -341,12 +341,12 @@ export class EmbeddedBroker implements AsyncDisposable {
    * from the next request.
    */
   async addRule(rule: Rule): Promise<void> {
-    await this.#pass(() => changeRule(this.engine.security, rule, 'add'))
+    await this.#pass(() => changeAcl(this.engine.security, rule, 'add'))
   }
 
   /** Removes an ACL, given exactly as it was added. Removing one that does not exist is not an error. */
   async removeRule(rule: Rule): Promise<void> {
-    await this.#pass(() => changeRule(this.engine.security, rule, 'remove'))
+    await this.#pass(() => changeAcl(this.engine.security, rule, 'remove'))
   }
 
   /**
@@ -411,7 +411,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     const { isLive, disk } = this.#place
     const kept = await this.#exchange(!isLive, async () => {
       if (isLive) return this.#place.snapshot()
-      const keeping = Promise.withResolvers<Kept>()
+      const keeping = Promise.withResolvers<StorageSnapshot>()
       await this.#swap(async () => {
         keeping.resolve(await this.#place.snapshot())
         return disk
@@ -446,7 +446,7 @@ export class EmbeddedBroker implements AsyncDisposable {
       )
       this.#server.engine.forgetProducers()
       orThrow(await this.#nowDoor().dismissMembers())
-      if (snapshot === undefined) await settleUsers(this.engine.security, this.#users)
+      if (snapshot === undefined) await createMissingUsers(this.engine.security, this.#users)
       const { first } = await this.#server.engine.allocateProducerIds(1)
       if (first < producerIdsEnd) await this.#server.engine.allocateProducerIds(producerIdsEnd - first)
       this.#faults.clear()
@@ -472,7 +472,7 @@ export class EmbeddedBroker implements AsyncDisposable {
    */
   close(): Promise<void> {
     return withWorkingSockets(() => {
-      this.#closing ??= new Awake().during(() => this.#close().finally(this.#removeStore))
+      this.#closing ??= new ProcessKeepAlive().during(() => this.#close().finally(this.#removeStore))
       return this.#closing
     })
   }
@@ -494,7 +494,7 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /** @internal */
-  async withGateway<T>(work: (gateway: Door) => Promise<T>): Promise<T> {
+  async withGateway<T>(work: (gateway: Gateway) => Promise<T>): Promise<T> {
     return this.#pass(() => work(this.#nowDoor()))
   }
 
@@ -567,7 +567,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     return this.#fate.unlessMet(() => this.#gate.pass(work))
   }
 
-  #nowDoor(): Door {
+  #nowDoor(): Gateway {
     const { broker } = this.#server
     if (this.#door?.of !== broker) this.#door = { of: broker, door: broker.ownDoor(principal) }
     return this.#door.door
@@ -602,7 +602,7 @@ export class EmbeddedBroker implements AsyncDisposable {
  * batch fails, no further batch is started.
  */
 async function append(
-  door: Door,
+  door: Gateway,
   topic: string,
   records: readonly NewRecord[],
   partition: number | undefined,
@@ -614,7 +614,7 @@ async function append(
     const key = records[index]?.key ?? null
     return partition ?? (key === null ? unkeyed : door.partitionFor(found, key))
   })
-  const window = new Window(appendBytesMax)
+  const window = new InFlightWindow(appendBytesMax)
   for (const [index, members] of indexes) {
     for (const { members: batch, bytes } of batchesOf(members, records, found)) {
       await window.add(bytes, async () => {

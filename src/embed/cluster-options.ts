@@ -7,13 +7,13 @@ import { defaultLivenessSettings } from '../cluster/control/liveness.ts'
 import { parseBrokerConfigs } from '../config/configs.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import { nodeSettings } from '../node/settings.ts'
-import type { DoorPort, Settings } from '../server/settings/types.ts'
+import type { ListenerPort, Settings } from '../server/settings/types.ts'
 import {
   type BrokerStartOptions,
   type CheckedOptions,
   checkNames,
   checkOptions,
-  doorOption,
+  listenerOption,
   wholeOption,
 } from './options.ts'
 
@@ -69,7 +69,7 @@ const optionNames: ReadonlySet<string> = new Set([
 export interface CheckedClusterOptions extends CheckedOptions {
   readonly nodeIds: readonly NodeId[]
   readonly racks: readonly string[]
-  readonly oneAddress: DoorPort | null
+  readonly oneAddress: ListenerPort | null
 }
 
 /** Throws `CONFIG` for an invalid option. */
@@ -85,7 +85,7 @@ export function checkClusterOptions(options: ClusterStartOptions): CheckedCluste
   return {
     ...checkOptions(each),
     racks: [...racks],
-    oneAddress: doorOption('oneAddress', oneAddress),
+    oneAddress: listenerOption('oneAddress', oneAddress),
     nodeIds: Array.from({ length: count }, (_, index) => (index + 1) as NodeId),
   }
 }
@@ -134,7 +134,7 @@ export function settingsOf(
   nodeIds: readonly NodeId[],
   ports: OwnPorts | null,
 ): Settings {
-  const doorOf = (door: DoorPort | null, port: number | null): DoorPort | null =>
+  const doorOf = (door: ListenerPort | null, port: number | null): ListenerPort | null =>
     door === null || port === null ? door : { ...door, port }
   // A placeholder on which nothing listens, because the other nodes are in this process.
   const address = { host: settings.host, port: 0 }

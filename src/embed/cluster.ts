@@ -7,7 +7,7 @@
 
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
-import type { Door } from '../broker/gateway/gateway.ts'
+import type { Gateway } from '../broker/gateway/gateway.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
 import type { DepartureRequest } from '../engine/api/departures.ts'
@@ -17,14 +17,14 @@ import { admit } from '../engine/joining/admission.ts'
 import { joiningDiskId, saveAdmission } from '../engine/joining/join.ts'
 import { isQuorumComplete } from '../engine/quorum.ts'
 import { sleep } from '../io/clock.ts'
-import { Links } from '../node/links.ts'
+import { InProcessLinks } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { setImmediate } from '../platform/real-time.ts'
 import { addressText } from '../platform/sockets/address.ts'
 import { TcpBalancer } from '../platform/sockets/tcp-balancer.ts'
 import { anyNode } from '../wire/peer-join.ts'
-import { Awake } from './awake.ts'
+import { ProcessKeepAlive } from './awake.ts'
 import type { EmbeddedBroker, TopicOptions } from './broker.ts'
 import {
   type AddBrokerOptions,
@@ -41,7 +41,7 @@ import { MemoryDisk } from './memory-disk.ts'
 import { embeddedTransport } from './queue-transport.ts'
 import { type WithStore, withStore } from './store.ts'
 import { type ClientTls, clientTls } from './tls.ts'
-import { settleUsers } from './users.ts'
+import { createMissingUsers } from './users.ts'
 
 /**
  * One broker of a cluster: the object that `startBroker` returns, without the methods that replace its state or close
@@ -93,14 +93,14 @@ export class TestCluster implements AsyncDisposable {
   #adding = 0
   /** The Raft voters, as last reported by a running broker. */
   #voters: readonly number[]
-  readonly #links: Links
+  readonly #links: InProcessLinks
   readonly #balancer: TcpBalancer | null
-  readonly #awake = new Awake()
+  readonly #awake = new ProcessKeepAlive()
   #closing: Promise<void> | null = null
 
   private constructor(
     members: Map<number, ClusterMember>,
-    links: Links,
+    links: InProcessLinks,
     { options, removeStore }: WithStore<CheckedClusterOptions>,
     given: ClusterStartOptions,
     balancer: TcpBalancer | null,
@@ -124,7 +124,7 @@ export class TestCluster implements AsyncDisposable {
     const { options } = checked
     const { onFatal } = given
     const { nodeIds, memoryBytesMax } = options
-    const links = new Links(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
+    const links = new InProcessLinks(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
     const clusterId = randomId(nodeRandom)
     const members = new Map<number, ClusterMember>()
     for (const nodeId of nodeIds) {
@@ -141,7 +141,7 @@ export class TestCluster implements AsyncDisposable {
         await Promise.all([...members.values()].map(member => member.start()))
         await cluster.#until('the cluster was complete', () => cluster.#isComplete || null)
         const [any] = cluster.#serving
-        if (any !== undefined) await settleUsers(any.engine.security, options.users)
+        if (any !== undefined) await createMissingUsers(any.engine.security, options.users)
       })
       return cluster
     } catch (error) {
@@ -380,7 +380,7 @@ export class TestCluster implements AsyncDisposable {
     return this.close()
   }
 
-  async #withGateway<T>(work: (gateway: Door) => Promise<T>): Promise<T> {
+  async #withGateway<T>(work: (gateway: Gateway) => Promise<T>): Promise<T> {
     this.#assertOpen()
     const [broker] = this.#serving
     if (broker === undefined) throw noMajority()

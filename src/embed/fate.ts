@@ -2,7 +2,7 @@
  * Tracks whether an engine has stopped on a fatal error: a disk failure or a bug. A stopped engine never responds, so
  * this class rejects the calls that wait for it.
  */
-export class Fate {
+export class FatalErrorState {
   readonly #onFatal: ((error: Error) => void) | undefined
   readonly #waiting = new Set<(error: Error) => void>()
   #error: Error | null = null

@@ -3,17 +3,17 @@
  * While the gate is shut, new requests wait in order, and requests in progress are finished first.
  */
 import type { Rope } from '../base/rope.ts'
-import type { AnswerFrame, Broker } from '../broker/broker.ts'
+import type { Broker, ResponseFrame } from '../broker/broker.ts'
 import type { ConnectionContext } from '../broker/request/context.ts'
 import type { Clock } from '../io/clock.ts'
 import { kafkaService } from '../server/kafka/dispatch.ts'
 import type { Service } from '../server/net/connection.ts'
-import type { AnswerSize } from '../server/net/connection-limits.ts'
+import type { ResponseSize } from '../server/net/connection-limits.ts'
 
 /** How long requests in progress may take to finish after the gate is shut. */
 const emptyMsMax = 5000
 
-export class Gate implements Service {
+export class ListenerGate implements Service {
   readonly #clock: Clock
   readonly #service: ReturnType<typeof kafkaService>
   #shut = 0
@@ -31,11 +31,11 @@ export class Gate implements Service {
     this.#service = kafkaService(broker)
   }
 
-  answerSize(frame: Rope): AnswerSize {
+  answerSize(frame: Rope): ResponseSize {
     return this.#service.answerSize(frame)
   }
 
-  answer(frame: Rope, connection: ConnectionContext): Promise<AnswerFrame | null> {
+  answer(frame: Rope, connection: ConnectionContext): Promise<ResponseFrame | null> {
     return this.pass(() => this.#service.answer(frame, this.#visit(connection)))
   }
 

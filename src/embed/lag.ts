@@ -1,5 +1,5 @@
 /** Computes a group's lag: the distance from its committed offsets to the ends of the partitions. */
-import type { Door } from '../broker/gateway/gateway.ts'
+import type { Gateway } from '../broker/gateway/gateway.ts'
 import { lagIn } from '../broker/gateway/lag.ts'
 import { orThrow } from './failure.ts'
 
@@ -8,7 +8,7 @@ import { orThrow } from './failure.ts'
  * offsets. A partition without a committed offset counts from its log start offset. Null if the group has committed
  * nothing, or nothing for one of the named topics.
  */
-export async function lagOf(door: Door, groupId: string, topics: readonly string[] | null): Promise<number | null> {
+export async function lagOf(door: Gateway, groupId: string, topics: readonly string[] | null): Promise<number | null> {
   let lag: number | null = null
   for (const name of topics ?? door.topics().flatMap(({ name, internal }) => (internal ? [] : [name]))) {
     const { offsets } = orThrow(await door.committed(groupId, name))

@@ -6,12 +6,12 @@
 import { resolve } from 'node:path'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
-import type { Door } from '../broker/gateway/gateway.ts'
+import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { NewRecord } from '../broker/gateway/new-records.ts'
 import type { Topic } from '../engine/api/storage.ts'
 import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { NodeCompute } from '../platform/compute/compute.ts'
+import { ThreadedCompute } from '../platform/compute/compute.ts'
 import { nodeDisk } from '../platform/disk/disk.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { Backend } from '../server/backend.ts'
@@ -20,13 +20,13 @@ import { takeDataDir } from '../server/data-dir/take-data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
 import { logLevels } from '../server/settings/settings.ts'
 import type { LogLevel } from '../server/settings/types.ts'
-import { Awake } from './awake.ts'
+import { ProcessKeepAlive } from './awake.ts'
 import { orThrow, shown, wrongOption, wrongUse } from './failure.ts'
-import { Fate } from './fate.ts'
+import { FatalErrorState } from './fate.ts'
 import { checkConfigs, checkNames, sizesFor } from './options.ts'
 import { type ReadOptions, readTopic } from './reading.ts'
 import { type Bytes, type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
-import { Turn } from './turn.ts'
+import { AppendBatcher } from './turn.ts'
 
 /** Options of `openLog`. All are optional. */
 export interface LogOptions {
@@ -104,7 +104,7 @@ export async function openLog(directory: string, options: LogOptions = {}): Prom
     throw wrongOption(`logLevel must be silent or one of ${logLevels.join(', ')}, not ${shown(logLevel)}.`)
   }
   const checked = checkConfigs(configs, logConfigs)
-  return new Awake().during(async () => {
+  return new ProcessKeepAlive().during(async () => {
     const opened = await LogDirectory.open(directory, checked, logLevel, onFatal)
     try {
       return await opened.log(name)
@@ -120,15 +120,21 @@ class LogDirectory {
   readonly path: string
   readonly #backend: Backend
   readonly #lock: DataDirLock
-  readonly #compute: NodeCompute
-  readonly #awake = new Awake()
+  readonly #compute: ThreadedCompute
+  readonly #awake = new ProcessKeepAlive()
   readonly #closing = new AbortController()
-  readonly #fate: Fate
-  readonly #door: Door
-  readonly #turns = new Map<string, Turn>()
+  readonly #fate: FatalErrorState
+  readonly #door: Gateway
+  readonly #turns = new Map<string, AppendBatcher>()
   #closed: Promise<void> | null = null
 
-  private constructor(path: string, backend: Backend, lock: DataDirLock, compute: NodeCompute, fate: Fate) {
+  private constructor(
+    path: string,
+    backend: Backend,
+    lock: DataDirLock,
+    compute: ThreadedCompute,
+    fate: FatalErrorState,
+  ) {
     this.path = path
     this.#backend = backend
     this.#lock = lock
@@ -148,8 +154,8 @@ class LogDirectory {
       acceptDataLoss: false,
       warn: message => log.warn({ component: 'storage' }, message),
     })
-    const compute = new NodeCompute(nodeClock)
-    const fate = new Fate(onFatal)
+    const compute = new ThreadedCompute(nodeClock)
+    const fate = new FatalErrorState(onFatal)
     try {
       const backend = await Backend.open({
         io: { disk: nodeDisk(path), clock: nodeClock, random: nodeRandom, compute },
@@ -173,7 +179,7 @@ class LogDirectory {
   }
 
   /** Throws if the directory is closed or has stopped on a fatal error. */
-  get door(): Door {
+  get door(): Gateway {
     this.#assertOpen()
     return this.#door
   }
@@ -196,14 +202,14 @@ class LogDirectory {
   }
 
   /** The append batcher of the named log, shared by all `Log` objects for it. */
-  turnOf(name: string): Turn {
+  turnOf(name: string): AppendBatcher {
     const known = this.#turns.get(name)
     if (known !== undefined) return known
     const send = async (records: readonly NewRecord[]) => {
       const { door } = this
       return this.during(() => door.produce(name, 0, records))
     }
-    const turn = new Turn(send, () => this.topic(name).settings)
+    const turn = new AppendBatcher(send, () => this.topic(name).settings)
     this.#turns.set(name, turn)
     return turn
   }
@@ -244,7 +250,7 @@ class LogDirectory {
 export class Log implements AsyncDisposable {
   readonly name: string
   readonly #directory: LogDirectory
-  readonly #turn: Turn
+  readonly #turn: AppendBatcher
 
   /** @internal Created by `openLog`. */
   constructor(directory: LogDirectory, name: string) {

@@ -6,7 +6,7 @@ import type { NodeId } from '../base/ids.ts'
 import { loadIdentity, type NodeIdentity } from '../cluster/identity.ts'
 import { type Discard, identityOf } from '../engine/stateless/entry.ts'
 import type { Disk } from '../io/disk.ts'
-import type { Links } from '../node/links.ts'
+import type { InProcessLinks } from '../node/links.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import type { EnterCluster } from '../server/cluster.ts'
@@ -18,21 +18,21 @@ import {
   type OwnPorts,
   settingsOf,
 } from './cluster-options.ts'
-import { Life } from './life.ts'
+import { Incarnation } from './life.ts'
 import { MemoryDisk } from './memory-disk.ts'
 
-export interface MemberParts {
+export interface MemberDeps {
   readonly nodeId: NodeId
   readonly nodeIds: readonly NodeId[]
   /** The disk already holds a node identity, unless the broker is stateless. */
   readonly disk: Disk
-  readonly links: Links
+  readonly links: InProcessLinks
   readonly options: CheckedClusterOptions
   readonly onFatal: ((error: Error) => void) | undefined
 }
 
 interface Running {
-  readonly life: Life
+  readonly life: Incarnation
   readonly ending: AbortController
   /** Always settles once `ending` is aborted. */
   readonly opening: Promise<EmbeddedBroker>
@@ -41,7 +41,7 @@ interface Running {
 
 export class ClusterMember {
   readonly nodeId: NodeId
-  readonly #parts: MemberParts
+  readonly #parts: MemberDeps
   #disk: Disk
   #ports: OwnPorts | null = null
   #running: Running | null = null
@@ -50,7 +50,7 @@ export class ClusterMember {
   /** Resolves when the previous incarnation has ended. The next one waits for it. */
   #ended: Promise<void> = Promise.resolve()
 
-  constructor(parts: MemberParts) {
+  constructor(parts: MemberDeps) {
     this.nodeId = parts.nodeId
     this.#parts = parts
     this.#disk = parts.disk
@@ -111,7 +111,7 @@ export class ClusterMember {
   }
 
   #begin(discard: Discard | null): Running {
-    const life = new Life(nodeClock)
+    const life = new Incarnation(nodeClock)
     const ending = new AbortController()
     const running: Running = { life, ending, broker: null, opening: this.#open(life, ending.signal, discard) }
     this.#failure = null
@@ -128,7 +128,7 @@ export class ClusterMember {
     return running
   }
 
-  async #open(life: Life, signal: AbortSignal, discard: Discard | null): Promise<EmbeddedBroker> {
+  async #open(life: Incarnation, signal: AbortSignal, discard: Discard | null): Promise<EmbeddedBroker> {
     const { nodeId, nodeIds, options, links, onFatal } = this.#parts
     await this.#ended
     const disk = life.diskOf(this.#disk)
@@ -152,7 +152,7 @@ export class ClusterMember {
     return broker
   }
 
-  #end(how: (broker: EmbeddedBroker, life: Life) => Promise<void>): Promise<void> {
+  #end(how: (broker: EmbeddedBroker, life: Incarnation) => Promise<void>): Promise<void> {
     const running = this.#running
     if (running === null) return this.#ended
     this.#running = null

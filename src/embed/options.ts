@@ -10,7 +10,7 @@ import { logLevels } from '../server/settings/settings.ts'
 import {
   type ConsoleMode,
   consoleModes,
-  type DoorPort,
+  type ListenerPort,
   type LogLevel,
   type Settings,
 } from '../server/settings/types.ts'
@@ -166,8 +166,8 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
       listeners: null,
       tls: tls?.settings ?? null,
       port: portOption('port', options.port ?? 0),
-      textPort: doorOption('text', options.text),
-      httpPort: doorOption('http', options.http),
+      textPort: listenerOption('text', options.text),
+      httpPort: listenerOption('http', options.http),
       httpNames: [],
       ...(mode !== undefined && { console: mode }),
       makesCertificate: false,
@@ -231,7 +231,7 @@ function directoryOf(storage: NonNullable<BrokerStartOptions['storage']>): strin
   throw wrongOption(`storage must be 'memory' or { dir: 'a folder' }, not ${shown(storage)}.`)
 }
 
-export function doorOption(name: string, door: boolean | number | undefined): DoorPort | null {
+export function listenerOption(name: string, door: boolean | number | undefined): ListenerPort | null {
   if (door === undefined || door === false) return null
   return { port: portOption(name, door === true ? 0 : door), isGiven: true }
 }

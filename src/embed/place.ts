@@ -13,15 +13,15 @@ import { nodeDisk } from '../platform/disk/disk.ts'
 import { syncFolder } from '../platform/disk/folder-sync.ts'
 import { type DiskImage, MemoryDisk } from './memory-disk.ts'
 
-export interface Place {
+export interface EmbeddedStorage {
   readonly disk: Disk
   /** The data directory; null for storage in memory. */
   readonly dir: string | null
   /** Whether `snapshot` may be called while the engine is open. */
   readonly isLive: boolean
   /** Saves the current contents and returns a handle for `restore`. */
-  snapshot(): Promise<Kept>
-  restore(kept: Kept): Promise<Disk>
+  snapshot(): Promise<StorageSnapshot>
+  restore(kept: StorageSnapshot): Promise<Disk>
   /** Deletes all data. The new node keeps the cluster id, so that clients accept it as the cluster they knew. */
   clear(clusterId: TopicId): Promise<Disk>
   /** Deletes the snapshots. */
@@ -29,13 +29,13 @@ export interface Place {
 }
 
 /** A saved snapshot. */
-export type Kept =
+export type StorageSnapshot =
   | { readonly kind: 'image'; readonly image: DiskImage }
   | { readonly kind: 'folder'; readonly path: string }
 
 const nodeIdDefault = 1 as NodeId
 
-export function memoryPlace(bytesMax: number, random: Random): Place {
+export function memoryStorage(bytesMax: number, random: Random): EmbeddedStorage {
   let disk = new MemoryDisk(bytesMax)
   return {
     get disk() {
@@ -57,7 +57,7 @@ export function memoryPlace(bytesMax: number, random: Random): Place {
   }
 }
 
-export function directoryPlace(dir: string, random: Random): Place {
+export function directoryStorage(dir: string, random: Random): EmbeddedStorage {
   const disk = nodeDisk(dir)
   const kept: string[] = []
   return {

@@ -1,7 +1,7 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { AddedRecord } from '../broker/gateway/add-records.ts'
-import type { Door } from '../broker/gateway/gateway.ts'
+import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import { countQueue } from '../broker/gateway/queue-counts.ts'
 import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
@@ -9,7 +9,7 @@ import type { TakenRecord } from '../broker/queues/api.ts'
 import { bufferOf, type Delivery, type OutgoingRecord, type Transport } from '../client/transport.ts'
 
 /** Runs `work` with the gateway of a broker that is currently serving. */
-export type WithGateway = <T>(work: (gateway: Door) => Promise<T>) => Promise<T>
+export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
 
 const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
   invalid: 'REFUSED',
@@ -22,7 +22,7 @@ const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
 }
 
 export function embeddedTransport(withGateway: WithGateway): Transport {
-  const ask = async <T>(work: (gateway: Door) => Promise<Done<T>>): Promise<T> => {
+  const ask = async <T>(work: (gateway: Gateway) => Promise<Done<T>>): Promise<T> => {
     const done = await withGateway(work)
     if (done.error !== 'NONE') throw errorOf(done as Refused)
     return done as T

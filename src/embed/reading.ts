@@ -3,7 +3,7 @@
 import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
-import type { Door, ReadDone } from '../broker/gateway/gateway.ts'
+import type { Gateway, ReadDone } from '../broker/gateway/gateway.ts'
 import { nextTurn } from '../platform/real-time.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { checkNames } from './options.ts'
@@ -35,7 +35,7 @@ export interface ReadOptions {
 /** The broker's side of a read. */
 export interface ReadSource {
   /** Returns the gateway. Throws if the broker was closed or reset since the read began. */
-  door(): Door
+  door(): Gateway
   /** Runs `work` as a request in progress, which a reset waits for. */
   pass<T>(work: (passing: AbortSignal) => Promise<T>): Promise<T>
 }
@@ -86,7 +86,7 @@ export async function* readTopic(
   }
 }
 
-async function cursorsOf(door: Door, topic: string, options: ReadOptions): Promise<Cursor[]> {
+async function cursorsOf(door: Gateway, topic: string, options: ReadOptions): Promise<Cursor[]> {
   const found = orThrow(await door.find(topic)).topic
   const { partition, from = 'earliest', until = 'end', isolation } = options
   const partitions = partition === undefined ? found.partitions.map(({ index }) => index) : [partition].flat()
@@ -99,7 +99,13 @@ async function cursorsOf(door: Door, topic: string, options: ReadOptions): Promi
   )
 }
 
-async function offsetOf(door: Door, topic: string, partition: number, from: 'earliest' | 'latest' | Date, end: Offset) {
+async function offsetOf(
+  door: Gateway,
+  topic: string,
+  partition: number,
+  from: 'earliest' | 'latest' | Date,
+  end: Offset,
+) {
   const at = isDate(from) ? timeOf(from) : from
   return orThrow(await door.offsetAt(topic, partition, at)).offset ?? end
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NewRecord } from '../broker/gateway/new-records.ts'
-import { Turn } from './turn.ts'
+import { AppendBatcher } from './turn.ts'
 
 describe('records that are appended one by one', () => {
   const record = (value: string, more: Partial<NewRecord> = {}): NewRecord => ({ value: Buffer.from(value), ...more })
@@ -9,7 +9,7 @@ describe('records that are appended one by one', () => {
   /** A log that takes every batch, and keeps their values. */
   const logOf = (bytesMax = 1 << 20, segmentRecords = 0) => {
     const batches: string[][] = []
-    const turn = new Turn(
+    const turn = new AppendBatcher(
       async records => {
         const first = batches.flat().length
         batches.push(records.map(({ value }) => String(value)))
@@ -88,7 +88,7 @@ describe('records that are appended one by one', () => {
       { error: 'NONE', baseOffset: 0 },
     ] as const
     let asked = 0
-    const turn = new Turn(
+    const turn = new AppendBatcher(
       async () => answers[asked++]!,
       () => ({ maxMessageBytes: 1 << 20, segmentRecords: 0 }),
     )

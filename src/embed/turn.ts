@@ -31,7 +31,7 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
-export class Turn {
+export class AppendBatcher {
   readonly #send: Send
   readonly #settings: () => Settings
   #waiting: Waiting[] = []

@@ -43,7 +43,7 @@ export function checkUsers(users: Readonly<Record<string, string>> = {}): GivenU
 }
 
 /** Creates the users that do not exist yet, in order. The very first user becomes a super user. */
-export async function settleUsers(store: SecurityStore, users: GivenUsers): Promise<void> {
+export async function createMissingUsers(store: SecurityStore, users: GivenUsers): Promise<void> {
   for (const [name, password] of users) if (!store.state.users.has(name)) await putUser(store, name, password)
 }
 
@@ -65,7 +65,7 @@ export async function removeUser(store: SecurityStore, name: string): Promise<vo
   checked(await store.change({ do: 'changeUsers', removals, credentials: [], isFirst: false }))
 }
 
-export async function changeRule(store: SecurityStore, rule: Rule, change: 'add' | 'remove'): Promise<void> {
+export async function changeAcl(store: SecurityStore, rule: Rule, change: 'add' | 'remove'): Promise<void> {
   if (typeof rule?.user !== 'string' || resourcesOf(rule).length === 0) {
     throw wrongUse('An ACL needs a user, and a topic, a group, a transactionalId or the cluster.')
   }

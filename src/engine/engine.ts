@@ -9,8 +9,8 @@
  * `open-topics.ts`, and the background services are in `services.ts`.
  */
 
-import { KeepingDisk } from '../backup/keeping-disk.ts'
-import { isPassing, TidelogError } from '../base/errors.ts'
+import { SnapshotDisk } from '../backup/keeping-disk.ts'
+import { isTransient, TidelogError } from '../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers } from '../chain/queries.ts'
@@ -28,14 +28,14 @@ import type { NodeAddress } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
 import { loadRaft, RaftStore } from '../cluster/raft-store.ts'
-import { RefusedDisk } from '../cluster/refused-disk.ts'
+import { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { LogStore } from '../log/log-store.ts'
 import { ClusterClock } from '../node/cluster-clock.ts'
-import { recoverCopies } from '../node/copies-on-disk.ts'
+import { recoverReplicas } from '../node/copies-on-disk.ts'
 import { Node } from '../node/node.ts'
 import { NodeDisk } from '../node/node-disk.ts'
 import { nodeSettings } from '../node/settings.ts'
-import { StoredCopies } from '../node/stored-copies.ts'
+import { LocalReplicas } from '../node/stored-copies.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
@@ -50,30 +50,30 @@ import type {
   GrowOutcome,
   LogDir,
   Move,
-  OtherCopies,
   Quorum,
+  RemoteReplicas,
   Storage,
   Topic,
   TopicSpec,
 } from './api/storage.ts'
 import { withDynamicConfigs } from './dynamic-settings.ts'
 import { skewTexts } from './health/clock-skew.ts'
-import { ClusterNews } from './health/cluster-health.ts'
-import { ShareNews } from './health/share-news.ts'
+import { ClusterEventReporter } from './health/cluster-health.ts'
+import { JoinBalanceReporter } from './health/share-news.ts'
 import { mustBeStandalone } from './joining/not-standalone.ts'
 import { noteRefusal } from './joining/rejoin.ts'
 import { NodeList } from './node-list.ts'
 import { OpenTopics, reportUnknown, whenTakenOver } from './open-topics.ts'
-import { LookGate } from './partition/decompression-limit.ts'
+import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { quorumOf, whenAllVote } from './quorum.ts'
 import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
-import { afterLostJournal, afterLostSeal, newLife, noteSegmentId } from './recovery/new-generation.ts'
-import { Recovery } from './recovery/recovery.ts'
+import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
+import { DisasterRecovery } from './recovery/recovery.ts'
 import { RestoredNode } from './recovery/restored-node.ts'
 import { takeBack } from './recovery/take-back.ts'
-import { Services } from './services.ts'
-import type { ClusterPart, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
+import { BackgroundServices } from './services.ts'
+import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
 import { type EngineFigures, figuresOf } from './stats.ts'
 import { historyOf } from './tiering/restore-history.ts'
 import { TopicAdmin } from './topics.ts'
@@ -93,14 +93,14 @@ export class Engine implements Storage, AsyncDisposable {
     metadata: () => this.#node?.metadata ?? null,
     propose: command => this.#proposeAtLevel(command),
   })
-  readonly recovery: Recovery
+  readonly recovery: DisasterRecovery
   /** Null for a standalone node. */
   readonly clusterClock: ClusterClock | null
-  readonly #news = new ClusterNews(event => {
+  readonly #news = new ClusterEventReporter(event => {
     this.#hooks.onEvent?.(event)
     if (event.event === 'node') this.health.nodesChanged()
   })
-  readonly #services: Services
+  readonly #services: BackgroundServices
   /** Called when the node continues under a different incarnation than the one that it announced to its peers. */
   onRenamed: () => void = () => {}
   /** Called when the metadata has changed, and once it belongs to the current cluster generation. */
@@ -109,8 +109,8 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #settings: EngineSettings
   readonly #hooks: EngineHooks
   readonly #store: LogStore
-  readonly #copies: StoredCopies
-  readonly #gate: LookGate
+  readonly #copies: LocalReplicas
+  readonly #gate: DecompressionLimit
   readonly #topics = new OpenTopics({
     node: () => this.node,
     metadata: () => this.#node?.metadata ?? null,
@@ -139,29 +139,29 @@ export class Engine implements Storage, AsyncDisposable {
   #restored: RestoredNode | null = null
   #raft: RaftStore | null = null
   #disk: NodeDisk | null = null
-  #others: OtherCopies | null = null
+  #others: RemoteReplicas | null = null
   #closing: Promise<void> | null = null
   /** Rejects when the engine fails, so that a start in progress does not wait forever. */
   readonly #failure = Promise.withResolvers<never>()
   #failed = false
 
   private constructor(
-    io: EngineIo & { readonly disk: KeepingDisk },
+    io: EngineIo & { readonly disk: SnapshotDisk },
     settings: EngineSettings,
     hooks: EngineHooks,
     store: LogStore,
-    { identity }: ClusterPart,
+    { identity }: ClusterConfig,
   ) {
     this.#io = io
     this.clusterClock = io.clock instanceof ClusterClock ? io.clock : null
     this.#settings = withDynamicConfigs(settings, () => this.brokerConfigs.of(this.nodeId))
     this.#hooks = hooks
     this.#store = store
-    this.#gate = new LookGate(io.clock)
+    this.#gate = new DecompressionLimit(io.clock)
     this.identity = identity
     this.nodeId = identity.nodeId as NodeId
     this.clusterId = topicIdText(identity.clusterId)
-    this.#copies = new StoredCopies({
+    this.#copies = new LocalReplicas({
       store,
       settingsOf: id => this.#topics.logSettings(id),
       node: () => this.node,
@@ -177,8 +177,14 @@ export class Engine implements Storage, AsyncDisposable {
     })
     const { clock, random } = io
     const isStateless = identity.statelessEra !== notStateless
-    this.recovery = new Recovery({ ...this.#lossParts, clock, random, confirmed: identity.confirmed, isStateless })
-    this.#services = new Services({
+    this.recovery = new DisasterRecovery({
+      ...this.#lossParts,
+      clock,
+      random,
+      confirmed: identity.confirmed,
+      isStateless,
+    })
+    this.#services = new BackgroundServices({
       io,
       settings: this.#settings,
       hooks,
@@ -212,7 +218,12 @@ export class Engine implements Storage, AsyncDisposable {
    * Opens the engine of a cluster node and runs crash recovery. Topics reflect the locally stored metadata until
    * `begin` lets the node take part in the cluster.
    */
-  static async join(io: EngineIo, settings: EngineSettings, hooks: EngineHooks, cluster: ClusterPart): Promise<Engine> {
+  static async join(
+    io: EngineIo,
+    settings: EngineSettings,
+    hooks: EngineHooks,
+    cluster: ClusterConfig,
+  ): Promise<Engine> {
     const journal = { ...settings.log.journal, statesCopies: true }
     let engine: Engine | null = null
     const clock = new ClusterClock({
@@ -230,10 +241,10 @@ export class Engine implements Storage, AsyncDisposable {
     io: EngineIo,
     settings: EngineSettings,
     hooks: EngineHooks,
-    cluster: ClusterPart,
+    cluster: ClusterConfig,
   ): Promise<Engine> {
     let engine: Engine | null = null
-    const kept = { ...io, disk: new KeepingDisk(io.disk) }
+    const kept = { ...io, disk: new SnapshotDisk(io.disk) }
     const [{ clusterId }, diskId] = [cluster.identity, journalDiskOf(cluster.identity)]
     const ids = { clusterId: Buffer.from(clusterId, 'hex'), diskId: Buffer.from(diskId, 'hex') }
     const store = await LogStore.open(kept, ids, settings.log, {
@@ -307,7 +318,7 @@ export class Engine implements Storage, AsyncDisposable {
     return this.#registered.promise
   }
 
-  async #start(cluster: ClusterPart): Promise<void> {
+  async #start(cluster: ClusterConfig): Promise<void> {
     const { network, nodeIds, rack, role } = cluster
     const { segmentWriter } = this.#topics.settingsOf()
     const { absenceMs = cluster.settings.controller.absenceMs } = this.#settings
@@ -346,7 +357,7 @@ export class Engine implements Storage, AsyncDisposable {
     })
     this.#raft = raft
     const isJoining = identity.isGuest && identity.confirmed === 0
-    const share = isJoining ? new ShareNews(event => this.#hooks.onEvent?.(event)) : null
+    const share = isJoining ? new JoinBalanceReporter(event => this.#hooks.onEvent?.(event)) : null
     this.#node = new Node(
       {
         clock,
@@ -383,7 +394,7 @@ export class Engine implements Storage, AsyncDisposable {
       { ...boot, settings, raft: restored, initialMembership, nodeIds, addresses: this.#addresses, rack, role },
     )
     const known = knownAtStart(restored, this.node.raft.membership)
-    await recoverCopies(this.#copies, { store: this.#store, self, ...known })
+    await recoverReplicas(this.#copies, { store: this.#store, self, ...known })
     const propose = (command: Command) => this.#proposeAtLevel(command)
     if (boot.isRestored) this.#restored = new RestoredNode({ ...this.#lossParts, clock, propose }, known.newest())
     this.#follow(null)
@@ -412,11 +423,11 @@ export class Engine implements Storage, AsyncDisposable {
   // ── accessors and the Storage interface
 
   /** Null without an object store. */
-  get archive(): Services['archive'] {
+  get archive(): BackgroundServices['archive'] {
     return this.#services.archive
   }
 
-  get diskless(): Services['diskless'] {
+  get diskless(): BackgroundServices['diskless'] {
     return this.#services.diskless
   }
 
@@ -424,19 +435,19 @@ export class Engine implements Storage, AsyncDisposable {
     return this.#services.whyNotStored()
   }
 
-  get compactor(): Services['compactor'] {
+  get compactor(): BackgroundServices['compactor'] {
     return this.#services.compactor
   }
 
-  get integrity(): Services['integrity'] {
+  get integrity(): BackgroundServices['integrity'] {
     return this.#services.integrity
   }
 
-  get backups(): Services['backups'] {
+  get backups(): BackgroundServices['backups'] {
     return this.#services.backups
   }
 
-  get health(): Services['health'] {
+  get health(): BackgroundServices['health'] {
     return this.#services.health
   }
 
@@ -531,7 +542,7 @@ export class Engine implements Storage, AsyncDisposable {
     return this.archive?.sweeping ?? null
   }
 
-  readElsewhere(others: OtherCopies): void {
+  readElsewhere(others: RemoteReplicas): void {
     this.#others = others
   }
 
@@ -601,7 +612,7 @@ export class Engine implements Storage, AsyncDisposable {
     const { isRegistered, metadata } = this.node
     if (this.#failed || !isRegistered || (metadata.featureLevel >= archives && !startsSlowly(this.node))) return
     await this.saveMetadata().catch(error => {
-      if (!isPassing(error)) this.#fail(error)
+      if (!isTransient(error)) this.#fail(error)
     })
   }
 
@@ -642,7 +653,7 @@ export class Engine implements Storage, AsyncDisposable {
       this.#registered.reject(identity)
       return
     }
-    const begun = newLife({
+    const begun = beginGenerationIfNeeded({
       identity,
       mayHaveLost: this.#store.raftMayBeDamaged,
       report: event => this.#hooks.report(event),
@@ -682,12 +693,13 @@ export class Engine implements Storage, AsyncDisposable {
 
   // ── refusals and failures
 
-  noteRefusal(refusal: RefusedDisk): Promise<Error> {
+  noteRefusal(refusal: RefusedDiskError): Promise<Error> {
     return noteRefusal(this.#disk, this.identity, refusal)
   }
 
   #halt(sentence: string, cause: unknown): void {
-    if (cause instanceof RefusedDisk) return void this.noteRefusal(cause).then(error => this.#halt(sentence, error))
+    if (cause instanceof RefusedDiskError)
+      return void this.noteRefusal(cause).then(error => this.#halt(sentence, error))
     const wasThere = this.node.isRegistered
     const code = wasThere || this.node.others.length === 0 ? 'REFUSED' : 'CONFIG'
     const error = cause instanceof Error ? cause : new TidelogError(code, sentence)

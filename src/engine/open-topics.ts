@@ -9,15 +9,15 @@ import { isInternalTopic } from '../config/topic-names.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Node } from '../node/node.ts'
-import type { CopySettings, StoredCopies } from '../node/stored-copies.ts'
+import type { LocalReplicas, ReplicaSettings } from '../node/stored-copies.ts'
 import { within } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
 import type { Topic } from './api/storage.ts'
 import { Partition } from './partition/partition.ts'
-import type { PartitionParts } from './partition/state.ts'
-import { isUploaded } from './tiering/upload-queue.ts'
+import type { PartitionDeps } from './partition/state.ts'
+import { isTieredTopic } from './tiering/upload-queue.ts'
 
-export interface OpenTopicsParts {
+export interface OpenTopicsDeps {
   readonly node: () => Node
   /** Returns null during crash recovery, before the `Node` exists. */
   readonly metadata: () => Metadata | null
@@ -26,7 +26,7 @@ export interface OpenTopicsParts {
   /** The dynamic broker configs. Returns a new object when they have changed. */
   readonly dynamic: () => DynamicConfigs
   /** What all partitions of the node share. */
-  readonly partitionParts: () => Omit<PartitionParts, 'settings'>
+  readonly partitionParts: () => Omit<PartitionDeps, 'settings'>
 }
 
 type Configs = ReadonlyMap<string, string>
@@ -34,7 +34,7 @@ type Configs = ReadonlyMap<string, string>
 const noConfigs: Configs = new Map()
 
 export class OpenTopics {
-  readonly #parts: OpenTopicsParts
+  readonly #parts: OpenTopicsDeps
   readonly #topics = new Map<TopicId, OpenTopic>()
   /** A cache, because startup requests the settings of thousands of partitions before their topics are open. */
   #known = { dynamic: noDynamicConfigs, defaults: noConfigs, settings: new WeakMap<Configs, TopicSettings>() }
@@ -42,7 +42,7 @@ export class OpenTopics {
   #followed = noDynamicConfigs
   #sorted: readonly OpenTopic[] | null = null
 
-  constructor(parts: OpenTopicsParts) {
+  constructor(parts: OpenTopicsDeps) {
     this.#parts = parts
   }
 
@@ -67,7 +67,7 @@ export class OpenTopics {
   }
 
   /** The log settings of a topic; the defaults if this node does not know the topic yet. */
-  logSettings(id: TopicId): CopySettings {
+  logSettings(id: TopicId): ReplicaSettings {
     const record = this.#parts.metadata()?.topics.get(id)
     const settings = this.#topics.get(id)?.settings ?? this.settingsOf(record?.configs)
     return {
@@ -144,7 +144,7 @@ export class OpenTopics {
   #settingsOfTopic({ name, configs }: TopicRecord): TopicSettings {
     const settings = this.settingsOf(configs)
     const rollMs = this.#parts.partitionParts().archive?.parts.settings.rollMs ?? -1
-    if (rollMs < 0 || !isUploaded({ internal: isInternalTopic(name), settings })) return settings
+    if (rollMs < 0 || !isTieredTopic({ internal: isInternalTopic(name), settings })) return settings
     return { ...settings, segmentMs: Math.min(settings.segmentMs, rollMs) }
   }
 }
@@ -179,7 +179,7 @@ function openTopic(
  */
 export function reportUnknown(
   partitions: readonly PartitionId[],
-  copies: Pick<StoredCopies, 'logOf'>,
+  copies: Pick<LocalReplicas, 'logOf'>,
   onEvent: ((event: BrokerEvent) => void) | undefined,
 ): void {
   const topics = new Map<TopicId, { partitions: number; records: number; bytes: number }>()

@@ -16,7 +16,7 @@ import { nodesText } from './api/cluster-findings.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
 import type { Election, Move, Storage } from './api/storage.ts'
 
-export interface ReplicaMovesParts {
+export interface ReplicaMovesDeps {
   readonly clock: Clock
   readonly node: () => Node
   /** Proposes a command, after raising the feature level if the command needs that. */
@@ -33,7 +33,7 @@ const isGone: ChangeOutcome = { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 't
 
 /** Applies all moves in one command, so they all have the same outcome. */
 export async function reassign(
-  { node, propose }: ReplicaMovesParts,
+  { node, propose }: ReplicaMovesDeps,
   topicId: TopicId,
   moves: readonly Move[],
 ): Promise<readonly ChangeOutcome[]> {
@@ -52,7 +52,7 @@ export async function reassign(
   }
 }
 
-export async function unassign({ node, propose }: ReplicaMovesParts, topicId: TopicId): Promise<ChangeOutcome> {
+export async function unassign({ node, propose }: ReplicaMovesDeps, topicId: TopicId): Promise<ChangeOutcome> {
   for (;;) {
     const { metadata } = node()
     const topic = metadata.topics.get(topicId)
@@ -67,7 +67,7 @@ export async function unassign({ node, propose }: ReplicaMovesParts, topicId: To
 
 /** Transfers leadership by a roll: the current writer seals its segment, and `leader` writes the next one. */
 export async function electLeader(
-  parts: ReplicaMovesParts,
+  parts: ReplicaMovesDeps,
   topicId: TopicId,
   { partition: index, leader }: Election,
 ): Promise<ChangeOutcome> {

@@ -16,7 +16,7 @@ import { isUndecided } from './api/faults.ts'
 import type { Storage } from './api/storage.ts'
 import { proposeConfigs } from './topics.ts'
 
-export interface ReplicationKeeperParts {
+export interface MinInsyncUpdaterDeps {
   readonly clock: Clock
   readonly node: () => Node
   readonly storage: Pick<Storage, 'onChange' | 'topicById'>
@@ -33,13 +33,13 @@ const unfitPauseMs = 2000
 
 const keptFields = ['minInsync', 'uncleanSeal', 'flush'] as const
 
-export class ReplicationKeeper {
-  readonly #parts: ReplicationKeeperParts
+export class MinInsyncUpdater {
+  readonly #parts: MinInsyncUpdaterDeps
   readonly #looks: Debounce
   #unsubscribe: (() => void) | null = null
   #isWorking = false
 
-  constructor(parts: ReplicationKeeperParts) {
+  constructor(parts: MinInsyncUpdaterDeps) {
     this.#parts = parts
     this.#looks = new Debounce(parts.clock, pauseMs, () => this.#look())
   }

@@ -10,7 +10,7 @@ import type { BrokerEvent } from './api/events.ts'
 import type { OpenTopic } from './open-topics.ts'
 import type { EngineSettings } from './settings.ts'
 
-export interface RetentionTicksParts {
+export interface RetentionSchedulerDeps {
   readonly clock: Clock
   readonly settings: Pick<EngineSettings, 'retentionCheckMs' | 'producerIdExpirationMs'>
   readonly node: () => Node
@@ -19,14 +19,14 @@ export interface RetentionTicksParts {
   readonly fail: (error: unknown) => void
 }
 
-export class RetentionTicks {
-  readonly #parts: RetentionTicksParts
+export class RetentionScheduler {
+  readonly #parts: RetentionSchedulerDeps
   readonly #openedAt: Moment
   #timer: Timer | null = null
   #ticking: Promise<void> | null = null
   #isStopped = false
 
-  constructor(parts: RetentionTicksParts) {
+  constructor(parts: RetentionSchedulerDeps) {
     this.#parts = parts
     this.#openedAt = momentOf(parts.clock)
   }

@@ -4,46 +4,46 @@
  * steps, before and after the last metadata snapshot.
  */
 
-import { Backups } from '../backup/backups.ts'
-import type { KeepingDisk } from '../backup/keeping-disk.ts'
+import { BackupService } from '../backup/backups.ts'
+import type { SnapshotDisk } from '../backup/keeping-disk.ts'
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import { type Command, diskless } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import { archiveSettings } from '../config/tiering-settings.ts'
-import { turnsOf } from '../log/background-pace.ts'
+import { backgroundIoOf } from '../log/background-pace.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { Node } from '../node/node.ts'
-import type { StoredCopies } from '../node/stored-copies.ts'
-import { Pace } from '../objects/pace.ts'
+import type { LocalReplicas } from '../node/stored-copies.ts'
+import { ByteRateLimiter } from '../objects/pace.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
-import type { OtherCopies } from './api/storage.ts'
+import type { RemoteReplicas } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
-import { Diskless } from './diskless/diskless.ts'
+import { DisklessService } from './diskless/diskless.ts'
 import { StoreCheck } from './diskless/store-check.ts'
-import { ClusterHealth, type ClusterHealthParts } from './health/cluster-health.ts'
+import { ClusterHealth, type ClusterHealthDeps } from './health/cluster-health.ts'
 import { nodeHealthApi } from './health/node-health.ts'
-import { Integrity } from './integrity/integrity.ts'
+import { ReplicaIntegrity } from './integrity/integrity.ts'
 import type { OpenTopics } from './open-topics.ts'
-import { ReplicationKeeper, type ReplicationKeeperParts } from './replication-keeper.ts'
-import { RetentionTicks } from './retention-ticks.ts'
-import { Merger } from './rewriting/merger.ts'
-import type { RewriteParts } from './rewriting/rewrite.ts'
+import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './replication-keeper.ts'
+import { RetentionScheduler } from './retention-ticks.ts'
+import { SegmentMerger } from './rewriting/merger.ts'
+import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
 import type { EngineHooks, EngineIo, EngineSettings } from './settings.ts'
-import { Archive } from './tiering/tiering.ts'
+import { Tiering } from './tiering/tiering.ts'
 
-export interface ServicesParts {
-  readonly io: EngineIo & { readonly disk: KeepingDisk }
+export interface BackgroundServicesDeps {
+  readonly io: EngineIo & { readonly disk: SnapshotDisk }
   readonly settings: EngineSettings
   readonly hooks: EngineHooks
   readonly identity: NodeIdentity
   readonly store: LogStore
-  readonly copies: StoredCopies
-  readonly storage: ClusterHealthParts['storage'] & ReplicationKeeperParts['storage']
+  readonly copies: LocalReplicas
+  readonly storage: ClusterHealthDeps['storage'] & MinInsyncUpdaterDeps['storage']
   readonly topics: OpenTopics
   readonly node: () => Node
-  readonly others: () => OtherCopies | null
+  readonly others: () => RemoteReplicas | null
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly saveMetadata: () => Promise<void>
@@ -52,20 +52,20 @@ export interface ServicesParts {
   readonly fail: (error: unknown) => void
 }
 
-export class Services {
+export class BackgroundServices {
   /** Null without an object store. */
-  readonly archive: Archive | null
+  readonly archive: Tiering | null
   /** Null without an object store. */
-  readonly diskless: Diskless | null
+  readonly diskless: DisklessService | null
   readonly compactor: Compactor
-  readonly integrity: Integrity
-  readonly backups: Backups
-  readonly retention: RetentionTicks
+  readonly integrity: ReplicaIntegrity
+  readonly backups: BackupService
+  readonly retention: RetentionScheduler
   readonly health: ClusterHealth
-  readonly #replication: ReplicationKeeper
-  readonly #parts: ServicesParts
+  readonly #replication: MinInsyncUpdater
+  readonly #parts: BackgroundServicesDeps
 
-  constructor(parts: ServicesParts) {
+  constructor(parts: BackgroundServicesDeps) {
     const { io, settings, hooks, store, copies, storage, topics, node, others, propose, fail } = parts
     const { clock, compute } = io
     const onEvent = (event: BrokerEvent) => hooks.onEvent?.(event)
@@ -77,24 +77,24 @@ export class Services {
     copies.cacheWatcher = this.diskless
     const rewriting = this.archive === null ? undefined : rewritingIn(this.archive)
     if (rewriting !== undefined)
-      this.archive?.addTask(new Merger(rewriting, ({ configs }) => topics.settingsOf(configs)))
+      this.archive?.addTask(new SegmentMerger(rewriting, ({ configs }) => topics.settingsOf(configs)))
     this.compactor = new Compactor({
       ...shared,
       rewriting,
       settings: settings.compaction,
       topics: () => topics.sorted(),
     })
-    this.integrity = new Integrity({
+    this.integrity = new ReplicaIntegrity({
       ...shared,
       scrub: settings.scrub,
       archived: id => this.archive?.readsOf(id) ?? null,
     })
-    this.backups = new Backups({
+    this.backups = new BackupService({
       ...io,
-      turns: turnsOf(store),
+      turns: backgroundIoOf(store),
       files: () => [...store.filesNow(), ...copies.staged.filesNow()],
     })
-    this.retention = new RetentionTicks({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
+    this.retention = new RetentionScheduler({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
     const waitsForStore = () => this.diskless?.isStalled === true
     const serviceFailures = () => [...(compute.failures ?? []), ...(this.archive?.parts.life.failures ?? [])]
     const isDiskFull = () => store.room.isFull
@@ -108,7 +108,7 @@ export class Services {
       serviceFailures,
       onEvent,
     })
-    this.#replication = new ReplicationKeeper({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
+    this.#replication = new MinInsyncUpdater({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
   }
 
   /** Starts all but retention, which runs from the node's start. Tiered storage waits for `whenServing`, so that clients come first. */
@@ -150,13 +150,17 @@ export class Services {
   }
 }
 
-function openDiskless(archive: Archive, { io, fail }: ServicesParts, corruptSegments: () => SegmentId[]): Diskless {
+function openDiskless(
+  archive: Tiering,
+  { io, fail }: BackgroundServicesDeps,
+  corruptSegments: () => SegmentId[],
+): DisklessService {
   const { parts, copies, reader } = archive
   const storeCheck = new StoreCheck(parts, () => copies.isOpen)
   const probeAt = async (nodeId: NodeId, volume: string, timeoutMs: number) =>
     (await parts.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore ===
     true
-  const opened = new Diskless(
+  const opened = new DisklessService(
     { ...parts, volume: io.volume ?? null, corruptSegments, storeCheck, probeAt, fail },
     { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
   )
@@ -164,9 +168,9 @@ function openDiskless(archive: Archive, { io, fail }: ServicesParts, corruptSegm
   return opened
 }
 
-function rewritingIn({ parts, copies }: Archive): RewriteParts {
+function rewritingIn({ parts, copies }: Tiering): SegmentRewriteDeps {
   const { clock, life, settings } = parts
-  const pace = new Pace(
+  const pace = new ByteRateLimiter(
     clock,
     waitMs => life.sleep(waitMs),
     () => settings.copyBytesPerSecond,
@@ -174,11 +178,11 @@ function rewritingIn({ parts, copies }: Archive): RewriteParts {
   return { ...parts, pace, isOpen: () => copies.isOpen }
 }
 
-function openArchive(parts: ServicesParts): Archive | null {
+function openArchive(parts: BackgroundServicesDeps): Tiering | null {
   const { io, settings, hooks, identity, topics, node, others, propose, copies, saveMetadata, fail } = parts
   const { store, storeUrl = 'unnamed', clock, random, compute } = io
   if (store === undefined || store === null) return null
-  return new Archive({
+  return new Tiering({
     store,
     storeUrl,
     older: { isKnown: identity.isOlder, note: parts.noteOlder, isAccepted: settings.log.acceptDataLoss },

@@ -6,7 +6,7 @@ import type { InvariantViolation } from '../base/invariant.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
 import type { CompactionSettings, ScrubSettings } from '../config/compaction-settings.ts'
-import type { ArchiveSettings } from '../config/tiering-settings.ts'
+import type { TieringSettings } from '../config/tiering-settings.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Compute } from '../io/compute.ts'
@@ -20,7 +20,7 @@ import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import type { BrokerEvent } from './api/events.ts'
-import type { ArchiveEvent } from './tiering/parts.ts'
+import type { TieringEvent } from './tiering/parts.ts'
 
 export interface EngineIo {
   readonly disk: Disk
@@ -59,7 +59,7 @@ export interface EngineSettings {
   /** If omitted, scrubbing is disabled. */
   readonly scrub?: ScrubSettings
   /** If omitted, the defaults apply. */
-  readonly archive?: ArchiveSettings
+  readonly archive?: TieringSettings
   /** Computes a topic's settings from its config overrides. */
   readonly topicSettings: (configs: ReadonlyMap<string, string>) => TopicSettings
 }
@@ -70,7 +70,7 @@ export interface EngineHooks {
   /** Receives broker events, such as deletions by retention. */
   readonly onEvent?: (event: BrokerEvent) => void
   /** Receives tiered storage events. */
-  readonly onArchive?: (event: ArchiveEvent) => void
+  readonly onArchive?: (event: TieringEvent) => void
   /** Receives warnings about a missing quorum, and about data that a recovery or a restore has lost. */
   readonly onRecovery?: (message: string) => void
   /** Called when users may have been removed. */
@@ -133,7 +133,7 @@ export function nodeLogSettings(options: {
 }
 
 /** The configuration that makes a node part of a multi-node cluster. */
-export interface ClusterPart {
+export interface ClusterConfig {
   readonly identity: NodeIdentity
   readonly network: Network<PeerMessage>
   /** The ids of all nodes that may be in the cluster. */

@@ -15,9 +15,9 @@ import type { ChangeOutcome } from './api/change-outcome.ts'
 import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
 import type { Assignments, CreateOutcome, Election, GrowOutcome, Move, TopicSpec } from './api/storage.ts'
 import type { OpenTopics } from './open-topics.ts'
-import { electLeader, kafkaError, type ReplicaMovesParts, reassign, unassign } from './reassignments.ts'
+import { electLeader, kafkaError, type ReplicaMovesDeps, reassign, unassign } from './reassignments.ts'
 
-export interface TopicAdminParts extends ReplicaMovesParts {
+export interface TopicAdminDeps extends ReplicaMovesDeps {
   readonly random: Random
   readonly topics: OpenTopics
   readonly isClosing: () => boolean
@@ -28,9 +28,9 @@ export interface TopicAdminParts extends ReplicaMovesParts {
 const placementsMax = 5
 
 export class TopicAdmin {
-  readonly #parts: TopicAdminParts
+  readonly #parts: TopicAdminDeps
 
-  constructor(parts: TopicAdminParts) {
+  constructor(parts: TopicAdminDeps) {
     this.#parts = parts
   }
 

@@ -27,7 +27,7 @@ import { encodeRecord } from '../wire/on-disk.ts'
 import { readBatchHeaderOfRope, writeInt64 } from '../wire/record-batch.ts'
 import type { Engine } from './engine.ts'
 import type { Partition } from './partition/partition.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './tiering/testing/tiering.ts'
+import { MemoryStore, startTiered, type TieredNode } from './tiering/testing/tiering.ts'
 
 const unknown = { producers: [], aborted: [], producersAtBase: null, knowsProducers: false }
 const localOnly = { topic: { 'remote.storage.enable': 'false' } }
@@ -60,7 +60,7 @@ async function writeHistory(engine: Engine, padding = async () => {}): Promise<P
   return producers
 }
 
-async function check({ engine, partition }: ArchivedNode, producers: Producers): Promise<void> {
+async function check({ engine, partition }: TieredNode, producers: Producers): Promise<void> {
   const onFault = (error: unknown) => assert.fail(error as Error)
   const parts = { clock: machineClock, random: new Prng(1), compute: noCompute, configs: brokerConfigs({}) }
   const broker = assembleBroker({ ...parts, storage: engine, onFault })
@@ -83,13 +83,13 @@ async function rewriteSeal(engine: Engine, disk: MemoryDisk, index: number, chan
 
 /** The disk of a stopped node with the history, where the seal files of these segments are changed. */
 async function withSeals(store: MemoryStore, indexes: readonly number[], change: Partial<SealBody>) {
-  await using node = await startArchived(store, new MemoryDisk(), localOnly)
+  await using node = await startTiered(store, new MemoryDisk(), localOnly)
   const producers = await writeHistory(node.engine)
   for (const index of indexes) await rewriteSeal(node.engine, node.disk, index, change)
   return { producers, disk: node.disk }
 }
 
-async function untilReleased(node: ArchivedNode): Promise<void> {
+async function untilReleased(node: TieredNode): Promise<void> {
   await node.configure(storeOnly)
   await node.until(chain => chain.every(one => one.end === null || isArchived(one)))
   await until(() => sealedCopies(node.engine).length === 1)
@@ -126,7 +126,7 @@ describe('a seal file without producer state', () => {
     it(`of segment ${indexes.join(', ')} shows no aborted record, from the disk or after the upload`, async () => {
       const store = new MemoryStore()
       const { producers, disk } = await withSeals(store, indexes, unknown)
-      await using node = await startArchived(store, disk.kill())
+      await using node = await startTiered(store, disk.kill())
       await check(node, producers)
       await untilReleased(node)
       await check(node, producers)
@@ -200,7 +200,7 @@ describe('an upload', () => {
   it('takes the markers for the truth where the seal file contradicts them, and says so', async () => {
     const store = new MemoryStore()
     const { producers, disk } = await withSeals(store, [1], { aborted: [] })
-    await using node = await startArchived(store, disk.kill())
+    await using node = await startTiered(store, disk.kill())
     await untilReleased(node)
     await check(node, producers)
     assert.match(node.problems.join(), /aborted or open transactions .* do not match its markers/)
@@ -212,7 +212,7 @@ describe('objects without producer state', () => {
 
   /** A stopped node whose first three segments are only in the store, the second in several objects. */
   async function uploaded(store: MemoryStore) {
-    await using node = await startArchived(store, new MemoryDisk(), small)
+    await using node = await startTiered(store, new MemoryDisk(), small)
     const producers = await writeHistory(node.engine, async () => {
       if (node.chain().length !== 2) return
       await node.write('', 300_000)
@@ -227,7 +227,7 @@ describe('objects without producer state', () => {
   }
 
   /** The producers whose aborted transactions a fetch of each offset's batch is told of. */
-  async function abortedByOffset({ partition }: ArchivedNode): Promise<number[][]> {
+  async function abortedByOffset({ partition }: TieredNode): Promise<number[][]> {
     const found = []
     for (let at = 0; at < (partition.lastStableOffset ?? 0); at++) {
       const { records, release } = await partition.read({ from: at as Offset, bytesMax: 1, minOne: true })
@@ -248,7 +248,7 @@ describe('objects without producer state', () => {
         indexes.map(index => chain[index]!),
       )
       assert.ok(changed >= indexes.length + (indexes.includes(1) ? 2 : 0))
-      await using node = await startArchived(store, disk.kill(), small)
+      await using node = await startTiered(store, disk.kill(), small)
       assert.deepEqual(await abortedByOffset(node), aborted)
     })
   }
@@ -262,7 +262,7 @@ describe('objects without producer state', () => {
       const disk = new MemoryDisk()
       const [clusterId = ''] = await clustersIn(copy)
       await restoreDisk({ store: copy, disk, random: new Prng(5), nowMs: 0, warn: assert.fail }, clusterId, null)
-      await using node = await startArchived(copy, disk, small)
+      await using node = await startTiered(copy, disk, small)
       await until(() => node.partition.lastStableOffset !== null)
       const producers = node.partition.producers().map(one => [one.producerId, one.lastSequence, one.transactionStart])
       return producers.sort(([a], [b]) => a! - b!)
@@ -278,7 +278,7 @@ describe('objects without producer state', () => {
     const { disk, chain } = await uploaded(store)
     for (const key of store.objects.keys())
       if (parsePartitionKey(key)?.base === chain[2]!.base) store.objects.delete(key)
-    await using node = await startArchived(store, disk.kill(), small)
+    await using node = await startTiered(store, disk.kill(), small)
     await assert.rejects(node.partition.abortedIn(0 as Offset, chain[0]!.end!), { code: 'CORRUPT' })
     assert.deepEqual(await node.partition.abortedIn(0 as Offset, 1 as Offset), [{ producerId: 1, firstOffset: 0 }])
   })

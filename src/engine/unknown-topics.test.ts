@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { TopicId } from '../base/ids.ts'
-import type { StoredCopies } from '../node/stored-copies.ts'
+import type { LocalReplicas } from '../node/stored-copies.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { reportUnknown } from './open-topics.ts'
 
@@ -11,7 +11,7 @@ it('the log says how much a node had of each topic that its cluster does not kno
     { base: 5, nextOffset: 8, bytes: 300 },
     { base: 8, nextOffset: 9, bytes: 100 },
   ]
-  const copies = { logOf: () => ({ copies: segments }) } as unknown as StoredCopies
+  const copies = { logOf: () => ({ copies: segments }) } as unknown as LocalReplicas
   const events: BrokerEvent[] = []
   const partitions = [0, 1, 2].map(i => ({ topicId: topics[i >> 1]!, index: i & 1 }))
   reportUnknown(partitions, copies, event => events.push(event))

@@ -84,7 +84,7 @@ export interface NewSegmentStart {
   readonly indexIntervalBytes: number
 }
 
-export interface Gone {
+export interface RemovedRecords {
   readonly records: number
   readonly bytes: number
 }
@@ -98,7 +98,7 @@ export interface NewSegmentEnd {
   readonly maxTimestamp: number
   readonly checksum: number
   /** What compaction removed. Null if the segment is unchanged. */
-  readonly gone: Gone | null
+  readonly gone: RemovedRecords | null
 }
 
 /**

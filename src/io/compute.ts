@@ -39,10 +39,10 @@ export interface Compute {
 }
 
 /** The maximum decompressed size of a batch, unless its topic allows even larger messages. */
-export const unfoldedBytesMax = 64 << 20
+export const decompressedBytesMax = 64 << 20
 
 /** Whether a decompression error is permanent: the records are corrupt or too large, or the codec is not installed. */
-export function neverUnfolds(error: unknown): error is TidelogError {
+export function isPermanentDecompressionError(error: unknown): error is TidelogError {
   return error instanceof TidelogError && ['CORRUPT', 'TOO_LARGE', 'REFUSED'].includes(error.code)
 }
 

@@ -5,7 +5,7 @@ import { type Clock, sleep } from './clock.ts'
 export type Steps<T> = Generator<void, T, void>
 
 /** Runs the steps, and yields to the event loop between them. Work with only one step completes synchronously. */
-export async function inTurns<T>(clock: Clock, steps: Steps<T>): Promise<T> {
+export async function runSteps<T>(clock: Clock, steps: Steps<T>): Promise<T> {
   for (;;) {
     const step = steps.next()
     if (step.done === true) return step.value

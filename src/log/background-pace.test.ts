@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { BackgroundTurns } from './background-pace.ts'
+import { BackgroundIoQueue } from './background-pace.ts'
 
 const workMs = 2
 
@@ -9,14 +9,14 @@ describe('background work on a disk', () => {
   let clock: ManualClock
   let groups: number
   let isProducing: boolean
-  let turns: BackgroundTurns
+  let turns: BackgroundIoQueue
   let began: string[]
 
   beforeEach(() => {
     clock = new ManualClock()
     groups = 0
     isProducing = true
-    turns = new BackgroundTurns(clock, () => groups)
+    turns = new BackgroundIoQueue(clock, () => groups)
     began = []
   })
 

@@ -33,7 +33,7 @@ const steadyBytesPerMs = 8 * 1024
 const lookMs = 100
 
 /** Measures the ingest rate from a byte counter that only grows. */
-export class Inflow {
+export class IngestRate {
   readonly #clock: Clock
   readonly #bytesSoFar: () => number
   #lookedAtMs = 0
@@ -66,7 +66,7 @@ export class Inflow {
   }
 }
 
-export class BackgroundPace {
+export class BackgroundWriteThrottle {
   readonly #clock: Clock
   #isHurried = false
   #restedAtMs = Number.NEGATIVE_INFINITY
@@ -118,7 +118,7 @@ const busyMs = 100
  * order of arrival, with a pause after each piece while clients are producing. Together they use no more of the disk
  * than one of them would, and none is starved.
  */
-export class BackgroundTurns {
+export class BackgroundIoQueue {
   readonly #clock: Clock
   readonly #journalGroups: () => number
   #groupsSeen = 0
@@ -178,11 +178,11 @@ export class BackgroundTurns {
   }
 }
 
-const turns = new WeakMap<LogStore, BackgroundTurns>()
+const turns = new WeakMap<LogStore, BackgroundIoQueue>()
 
-/** Returns the one `BackgroundTurns` of this log store's disk. */
-export function turnsOf(store: LogStore): BackgroundTurns {
-  const known = turns.get(store) ?? new BackgroundTurns(store.io.clock, () => store.journal.stats.groups)
+/** Returns the one `BackgroundIoQueue` of this log store's disk. */
+export function backgroundIoOf(store: LogStore): BackgroundIoQueue {
+  const known = turns.get(store) ?? new BackgroundIoQueue(store.io.clock, () => store.journal.stats.groups)
   turns.set(store, known)
   return known
 }

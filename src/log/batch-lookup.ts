@@ -4,8 +4,8 @@ import type { Rope } from '../base/rope.ts'
 import type { BatchHeader } from '../wire/record-batch.ts'
 import { lend } from './log-cache.ts'
 import type { PartitionLog } from './partition-log.ts'
-import { endOf, type Found, readBatchAt, walkFile } from './read.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
 
 /** `base` is the batch's base offset, which is not yet set in the header of a batch in memory. */
@@ -25,7 +25,7 @@ const lookupBatchesMax = 16
  */
 export function batchesSince(
   log: PartitionLog,
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   timestampMs: number,
   isWanted: BatchFilter = () => true,
 ): AsyncGenerator<FoundBatchBytes> {
@@ -34,7 +34,7 @@ export function batchesSince(
 }
 
 /** Yields the batches of one replica, starting with the one that contains `offset`. */
-export function batchesFrom(log: PartitionLog, copy: SegmentCopy, offset: Offset): AsyncGenerator<FoundBatchBytes> {
+export function batchesFrom(log: PartitionLog, copy: SegmentReplica, offset: Offset): AsyncGenerator<FoundBatchBytes> {
   return walk(
     log,
     copy,
@@ -46,7 +46,7 @@ export function batchesFrom(log: PartitionLog, copy: SegmentCopy, offset: Offset
 /** Yields batches in order, each read and verified. `bytes` is null for a batch that fails its checksum. */
 async function* walk(
   log: PartitionLog,
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   start: () => Promise<IndexPoint>,
   isWanted: BatchFilter,
 ): AsyncGenerator<FoundBatchBytes> {
@@ -57,7 +57,7 @@ async function* walk(
     // again where to continue.
     for (;;) {
       if (from < copy.cachedFrom && position < copy.progress.flushedBytes) {
-        const found: Found[] = []
+        const found: BatchInFile[] = []
         const start = position
         const range = { from: position, fromOffset: from, to: copy.progress.flushedBytes, isChecked: true }
         await walkFile(copy, log.store.descriptors, range, one => {

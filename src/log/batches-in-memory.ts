@@ -12,7 +12,7 @@ import type { JournalFile } from './journal-files.ts'
 import { entryKinds } from './journal-format.ts'
 import type { CachedBytes, Evictable } from './log-cache.ts'
 
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 /** Is notified when a batch is written to the journal, and when it is synced. */
 export interface BatchOwner {
@@ -28,7 +28,7 @@ export interface BatchOwner {
 export class CachedBatch implements JournalEntry, Evictable {
   readonly kind = entryKinds.batch
   readonly owner: BatchOwner
-  readonly copy: SegmentCopy
+  readonly copy: SegmentReplica
   readonly header: BatchHeader
   readonly base: Offset
   readonly end: Offset
@@ -43,7 +43,7 @@ export class CachedBatch implements JournalEntry, Evictable {
   mayWait = false
   readonly isCommit: boolean
 
-  constructor(owner: BatchOwner, copy: SegmentCopy, header: BatchHeader, base: Offset, cached: CachedBytes) {
+  constructor(owner: BatchOwner, copy: SegmentReplica, header: BatchHeader, base: Offset, cached: CachedBytes) {
     this.owner = owner
     this.copy = copy
     this.header = header

@@ -2,28 +2,32 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset, Position } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
-import { allBordersMax, bordersMax, CheckedStretches, copiesMax } from './checked-stretches.ts'
-import type { Border } from './read.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import { allBordersMax, bordersMax, copiesMax, VerifiedRanges } from './checked-stretches.ts'
+import type { BatchBoundary } from './read.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 /** Of a file with a batch of 100 bytes for each offset. */
 const batchBytes = 100
-const border = (offset: number): Border => ({ offset: offset as Offset, position: (offset * batchBytes) as Position })
+const border = (offset: number): BatchBoundary => ({
+  offset: offset as Offset,
+  position: (offset * batchBytes) as Position,
+})
 const copyOf = (batches: number) => {
   const flushedBytes = batches * batchBytes
   const copy = { isDropped: false, holes: [] as object[], progress: { flushedBytes }, vouchedBytes: flushedBytes }
-  return copy as typeof copy & SegmentCopy
+  return copy as typeof copy & SegmentReplica
 }
 const ask = (from: number, batches: number, limit = Number.MAX_SAFE_INTEGER) => ({
   from: from as Offset,
   bytesMax: batches * batchBytes,
   limit: limit as Offset,
 })
-const offsets = (found: { from: Border; to: Border } | null) => found && [found.from.offset, found.to.offset]
+const offsets = (found: { from: BatchBoundary; to: BatchBoundary } | null) =>
+  found && [found.from.offset, found.to.offset]
 
 describe('stretches of a file that were checked', () => {
   it('go out from a border as far as bytes and limit allow', () => {
-    const [checked, copy] = [new CheckedStretches(1), copyOf(100)]
+    const [checked, copy] = [new VerifiedRanges(1), copyOf(100)]
     checked.note(copy, [border(10), border(20), border(30)])
     checked.note(copy, [border(30), border(40)])
     assert.deepEqual(offsets(checked.find(copy, ask(10, 30))), [10, 40])
@@ -36,7 +40,7 @@ describe('stretches of a file that were checked', () => {
   })
 
   it('end where the next process might cut off the file, until it is sealed', () => {
-    const [checked, copy] = [new CheckedStretches(1), copyOf(100)]
+    const [checked, copy] = [new VerifiedRanges(1), copyOf(100)]
     checked.note(copy, [border(0), border(10), border(20), border(30)])
     copy.vouchedBytes = border(25).position
     assert.deepEqual(offsets(checked.find(copy, ask(0, 30))), [0, 20])
@@ -48,7 +52,7 @@ describe('stretches of a file that were checked', () => {
   })
 
   it('are not used where most of what is wanted lies behind them, unless the file ends there', () => {
-    const [checked, copy] = [new CheckedStretches(1), copyOf(100)]
+    const [checked, copy] = [new VerifiedRanges(1), copyOf(100)]
     checked.note(copy, [border(80), border(85)])
     assert.equal(checked.find(copy, ask(80, 30)), null)
     checked.note(copy, [border(90), border(100)])
@@ -58,13 +62,13 @@ describe('stretches of a file that were checked', () => {
   it('are one where they touch, and never reach over what nobody has read', () => {
     const prng = new Prng(7)
     for (let round = 0; round < 200; round++) {
-      const [checked, copy] = [new CheckedStretches(1), copyOf(60)]
+      const [checked, copy] = [new VerifiedRanges(1), copyOf(60)]
       const isChecked = new Set<number>()
       for (let i = 0; i < 12; i++) {
         const from = prng.between(0, 50)
         const borders = [from, from + prng.between(1, 4), from + prng.between(5, 9)].map(border)
         checked.note(copy, borders)
-        for (let at = from; at < (borders[2] as Border).offset; at++) isChecked.add(at)
+        for (let at = from; at < (borders[2] as BatchBoundary).offset; at++) isChecked.add(at)
         for (let at = 0; at < 60; at++) {
           const found = checked.find(copy, ask(at, prng.between(1, 30)))
           for (let batch = found?.from.offset ?? 0; batch < (found?.to.offset ?? 0); batch++) {
@@ -76,7 +80,7 @@ describe('stretches of a file that were checked', () => {
   })
 
   it('can be gone into from wherever somebody else has read, after one read', () => {
-    const [checked, copy] = [new CheckedStretches(1), copyOf(100)]
+    const [checked, copy] = [new VerifiedRanges(1), copyOf(100)]
     checked.note(copy, [border(10), border(20), border(30)])
     assert.equal(checked.find(copy, ask(13, 10)), null)
     checked.note(copy, [border(13), border(17)])
@@ -85,7 +89,7 @@ describe('stretches of a file that were checked', () => {
   })
 
   it('are forgotten with their file, and not used where it has holes', () => {
-    const checked = new CheckedStretches(1)
+    const checked = new VerifiedRanges(1)
     const copies = [copyOf(10), copyOf(10), copyOf(10)] as const
     for (const copy of copies) checked.note(copy, [border(0), border(10)])
     checked.forget(copies[0])
@@ -95,7 +99,7 @@ describe('stretches of a file that were checked', () => {
   })
 
   it('are known of a whole segment however long it is, as far as it was read', () => {
-    const [checked, copy] = [new CheckedStretches(1), copyOf(bordersMax)]
+    const [checked, copy] = [new VerifiedRanges(1), copyOf(bordersMax)]
     for (let i = 0; i < bordersMax - 1; i++) checked.note(copy, [border(i), border(i + 1)])
     for (const at of [0, 1, bordersMax / 2, bordersMax - 65]) {
       assert.deepEqual(offsets(checked.find(copy, ask(at, 64))), [at, at + 64])
@@ -103,7 +107,7 @@ describe('stretches of a file that were checked', () => {
   })
 
   it('are bounded for each file, and for all, of which the one is forgotten that was used least recently', () => {
-    const [checked, endless] = [new CheckedStretches(1), copyOf(2 * bordersMax)]
+    const [checked, endless] = [new VerifiedRanges(1), copyOf(2 * bordersMax)]
     for (let i = 0; i < bordersMax; i++) checked.note(endless, [border(i), border(i + 1)])
     assert.equal(checked.find(endless, ask(0, 10)), null)
 

@@ -9,8 +9,8 @@
  */
 
 import type { Offset, Position } from '../base/ids.ts'
-import type { Border } from './read.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { BatchBoundary } from './read.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 /** The borders of one read are 64 KiB apart, and each takes 16 bytes. */
 export const bordersMax = 1 << 16
@@ -19,9 +19,9 @@ export const copiesMax = 4096
 /** For a smaller range, an ordinary read is as fast as sending from the file. */
 const bytesMinDefault = 16 * 1024
 
-export class CheckedStretches {
+export class VerifiedRanges {
   /** Least recently used first. */
-  readonly #ofCopies = new Map<SegmentCopy, Known>()
+  readonly #ofCopies = new Map<SegmentReplica, ReplicaRanges>()
   #count = 0
   readonly #bytesMin: number
 
@@ -30,7 +30,7 @@ export class CheckedStretches {
   }
 
   /** Records that everything from the first to the last of `borders` was read and verified. */
-  note(copy: SegmentCopy, borders: readonly Border[]): void {
+  note(copy: SegmentReplica, borders: readonly BatchBoundary[]): void {
     if (borders.length === 0 || copy.isDropped || copy.holes.length > 0) return
     const known = this.#ofCopies.get(copy) ?? { stretches: [], count: 0 }
     const added = join(known.stretches, borders)
@@ -50,9 +50,9 @@ export class CheckedStretches {
    * read would return.
    */
   find(
-    copy: SegmentCopy,
+    copy: SegmentReplica,
     { from, bytesMax, limit }: { readonly from: Offset; readonly bytesMax: number; readonly limit: Offset },
-  ): { readonly from: Border; readonly to: Border } | null {
+  ): { readonly from: BatchBoundary; readonly to: BatchBoundary } | null {
     const known = this.#ofCopies.get(copy)
     if (known === undefined || copy.isDropped || copy.holes.length > 0) return null
     const { stretches } = known
@@ -74,30 +74,30 @@ export class CheckedStretches {
     return isWorthIt ? { from: stretch.border(place), to } : null
   }
 
-  forget(copy: SegmentCopy): void {
+  forget(copy: SegmentReplica): void {
     this.#count -= this.#ofCopies.get(copy)?.count ?? 0
     this.#ofCopies.delete(copy)
   }
 
-  #use(copy: SegmentCopy, known: Known): void {
+  #use(copy: SegmentReplica, known: ReplicaRanges): void {
     this.#ofCopies.delete(copy)
     this.#ofCopies.set(copy, known)
   }
 }
 
-interface Known {
+interface ReplicaRanges {
   /** Sorted by position; no two touch or overlap. */
-  readonly stretches: Stretch[]
+  readonly stretches: VerifiedRange[]
   /** The number of borders in all stretches. */
   count: number
 }
 
 /** A verified range of a file, as one or more borders in ascending order. */
-class Stretch {
+class VerifiedRange {
   readonly offsets: number[] = []
   readonly positions: number[] = []
 
-  border(place: number): Border {
+  border(place: number): BatchBoundary {
     return { offset: this.offsets[place] as Offset, position: this.positions[place] as Position }
   }
 
@@ -126,12 +126,12 @@ class Stretch {
 /**
  * Merges `borders` and all stretches that they touch into one stretch. Returns by how much the number of borders grew.
  */
-function join(stretches: Stretch[], borders: readonly Border[]): number {
-  const first = borders[0] as Border
-  const last = borders.at(-1) as Border
-  const from = countWhere(stretches.length, i => (stretches[i] as Stretch).end < first.position)
-  const to = countWhere(stretches.length, i => (stretches[i] as Stretch).start <= last.position)
-  const [one = new Stretch(), ...others] = stretches.slice(from, to)
+function join(stretches: VerifiedRange[], borders: readonly BatchBoundary[]): number {
+  const first = borders[0] as BatchBoundary
+  const last = borders.at(-1) as BatchBoundary
+  const from = countWhere(stretches.length, i => (stretches[i] as VerifiedRange).end < first.position)
+  const to = countWhere(stretches.length, i => (stretches[i] as VerifiedRange).start <= last.position)
+  const [one = new VerifiedRange(), ...others] = stretches.slice(from, to)
   const before = one.offsets.length + others.reduce((sum, { offsets }) => sum + offsets.length, 0)
   for (const { offset, position } of borders) one.add(offset, position)
   for (const { offsets, positions } of others) {

@@ -5,8 +5,8 @@
 import { emptyRope, type Rope, ropeOf } from '../base/rope.ts'
 import { encodeRecord } from '../wire/on-disk.ts'
 import {
-  type CheckpointCopy,
   type CheckpointEntry,
+  type CheckpointReplica,
   type CheckpointRow,
   checkpointEntry,
   fromAborted,
@@ -18,15 +18,15 @@ import type { JournalEntry } from './journal.ts'
 import { entryKinds } from './journal-format.ts'
 import type { PartitionLog } from './partition-log.ts'
 import type { ProducerState } from './producers.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import type { AbortedRange } from './transactions.ts'
 
-export class CheckpointNote implements JournalEntry {
+export class CheckpointJournalEntry implements JournalEntry {
   readonly kind = entryKinds.checkpoint
   readonly segmentId: number
   readonly base: number
   readonly end: number
-  readonly #copy: SegmentCopy
+  readonly #copy: SegmentReplica
   readonly #facts: Omit<CheckpointEntry, 'durableEnd'>
   #body: Rope = emptyRope
   #bodyEnd = -1
@@ -38,7 +38,7 @@ export class CheckpointNote implements JournalEntry {
    * the transactions whose abort marker was just flushed.
    */
   constructor(
-    copy: SegmentCopy,
+    copy: SegmentReplica,
     producers: readonly ProducerState[],
     {
       allProducers = false,
@@ -101,8 +101,8 @@ export function checkpointRows(log: PartitionLog): CheckpointRow[] {
  * of its batches, or a truncation, are not yet durable in the journal. Otherwise, after a power loss, the table would
  * call it complete although it lacks those batches or still has the truncated ones.
  */
-export function copyRows(log: PartitionLog): CheckpointCopy[] {
-  const rows: CheckpointCopy[] = []
+export function replicaRows(log: PartitionLog): CheckpointReplica[] {
+  const rows: CheckpointReplica[] = []
   for (const { id, base, facts, durableEnd, cutsUnderWay, isCache } of log.unflushed()) {
     if (isCache) continue
     const isComplete = facts.sealedEnd !== null && facts.sealedEnd <= durableEnd && cutsUnderWay === 0

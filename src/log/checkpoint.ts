@@ -114,12 +114,12 @@ export const checkpointTable = message({
 
 export type CheckpointEntry = Body<typeof checkpointEntry>
 export type CheckpointRow = Body<typeof checkpointTable>['segments'][number]
-export type CheckpointCopy = Body<typeof checkpointTable>['copies'][number]
+export type CheckpointReplica = Body<typeof checkpointTable>['copies'][number]
 export interface CheckpointTable {
   readonly fromFileSeq: number
   readonly durableThrough: number
   readonly segments: readonly CheckpointRow[]
-  readonly copies: readonly CheckpointCopy[]
+  readonly copies: readonly CheckpointReplica[]
   readonly boot: number
 }
 

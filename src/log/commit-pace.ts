@@ -45,7 +45,7 @@ const vainWaitsMax = 10
 const pausePeriodsMin = 2
 const pausePeriodsMax = 256
 
-export class CommitPace {
+export class GroupCommitPolicy {
   readonly #clock: Clock
   readonly #settings: CommitPaceSettings
   #period = 0

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { readBatchHeader, stampBatch } from '../wire/record-batch.ts'
-import { copyRows } from './checkpoint-note.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import { replicaRows } from './checkpoint-note.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import { Copies, producer } from './testing/copies.ts'
 import { rest, until } from './testing/journal.ts'
 import { smallStore, TestPartition, testBatch } from './testing/log.ts'
@@ -118,7 +118,7 @@ describe('copies of replicated segments', () => {
     const { body } = await one.seal()
     assert.deepEqual([body.end, body.knowsProducers, body.producersAtBase], [3, true, [producer]])
     assert.equal(body.producers[0]?.batches.length, 3)
-    assert.equal(copyRows(first.log).length, 0)
+    assert.equal(replicaRows(first.log).length, 0)
     await first.store.close()
   })
 
@@ -226,7 +226,7 @@ describe('copies of replicated segments', () => {
     await t.settled()
     t.append(segment)
     t.seal(segment)
-    const sealedEnd = () => copyRows(t.log).map(row => row.sealedEnd)
+    const sealedEnd = () => replicaRows(t.log).map(row => row.sealedEnd)
     assert.deepEqual(sealedEnd(), [-1])
     await t.settled()
     assert.deepEqual(sealedEnd(), [segment.nextOffset])
@@ -307,7 +307,7 @@ describe('copies of replicated segments', () => {
     const member = { journal: { ...smallStore.journal, statesCopies: true } }
     const joined = await alone.restart({ settings: member })
     await joined.store.adoptCopies()
-    const [sealed, open] = joined.log.copies as [SegmentCopy, SegmentCopy]
+    const [sealed, open] = joined.log.copies as [SegmentReplica, SegmentReplica]
     await joined.drop([sealed])
     await joined.settled()
     const next = await Copies.open(joined.disk.kill({}))

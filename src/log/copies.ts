@@ -7,16 +7,16 @@ import { invariant } from '../base/invariant.ts'
 import type { Rope } from '../base/rope.ts'
 import { type BatchHeader, stampBatch } from '../wire/record-batch.ts'
 import { CachedBatch } from './batches-in-memory.ts'
-import { CheckpointNote } from './checkpoint-note.ts'
-import { type CopyFacts, CopyNote, encodeCopy, encodeDrop } from './copy-facts.ts'
-import { DropNote } from './drop-note.ts'
+import { CheckpointJournalEntry } from './checkpoint-note.ts'
+import { encodeDrop, encodeReplica, type ReplicaFacts, ReplicaJournalEntry } from './copy-facts.ts'
+import { DropJournalEntry } from './drop-note.ts'
 import { entryKinds } from './journal-format.ts'
-import type { FoundCopy, LogStore } from './log-store.ts'
+import type { FoundReplica, LogStore } from './log-store.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { type ProducerState, tableOf } from './producers.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
-export interface NewCopy {
+export interface NewReplica {
   readonly id: SegmentId
   readonly base: Offset
   readonly epoch: number
@@ -27,12 +27,12 @@ export interface NewCopy {
 }
 
 /**
- * Creates a replica. `write` is the core's write number, which is reported to the log's `WriteOrder` once the change is
+ * Creates a replica. `write` is the core's write number, which is reported to the log's `DurableWriteTracker` once the change is
  * durable.
  */
-export function openCopy(log: PartitionLog, begun: NewCopy, write: number): SegmentCopy {
+export function openReplica(log: PartitionLog, begun: NewReplica, write: number): SegmentReplica {
   const { id, base, epoch, leaderEpoch, producers, isCache = false } = begun
-  const facts: CopyFacts = {
+  const facts: ReplicaFacts = {
     topicId: log.topicId,
     partition: log.index,
     epoch,
@@ -56,15 +56,15 @@ export function openCopy(log: PartitionLog, begun: NewCopy, write: number): Segm
   }
   const copy = log.newCopy(record, producers === null ? null : tableOf(producers))
   log.insert(copy)
-  note(log, copy, entryKinds.copy, base, write, encodeCopy(facts))
+  note(log, copy, entryKinds.copy, base, write, encodeReplica(facts))
   return copy
 }
 
 /** Records what was unknown when the replica was opened: its write epoch, and the producer state at its base offset. */
-export function learnOfCopy(
+export function updateReplica(
   log: PartitionLog,
-  copy: SegmentCopy,
-  { epoch, producers }: Pick<NewCopy, 'epoch' | 'producers'>,
+  copy: SegmentReplica,
+  { epoch, producers }: Pick<NewReplica, 'epoch' | 'producers'>,
   write: number,
 ): void {
   const before = copy.facts
@@ -73,7 +73,7 @@ export function learnOfCopy(
     copy.trackTransactions()
     // A node that does not record replicas in its journal writes the producer state as a checkpoint, before any batch.
     if (!log.store.statesCopies && !copy.isCache && producers.length > 0)
-      log.store.journal.append(new CheckpointNote(copy, producers, { allProducers: true }))
+      log.store.journal.append(new CheckpointJournalEntry(copy, producers, { allProducers: true }))
   }
   // Do not record the producer state once the file has batches: the next start would assume that the replica has
   // tracked its aborted transactions.
@@ -81,7 +81,7 @@ export function learnOfCopy(
   change(log, copy, { epoch: Math.max(before.epoch, epoch), producersAtBase }, write)
 }
 
-export interface CopiedBatch {
+export interface ReplicaBatch {
   readonly header: BatchHeader
   /** The log takes ownership of these bytes. */
   readonly bytes: Rope
@@ -94,10 +94,10 @@ export interface CopiedBatch {
  * Appends a batch to the replica. On the writer, this stamps the base offset and leader epoch; a batch from another
  * node has them already.
  */
-export function appendToCopy(
+export function appendToReplica(
   log: PartitionLog,
-  copy: SegmentCopy,
-  { header, bytes, base, mayWait = false }: CopiedBatch,
+  copy: SegmentReplica,
+  { header, bytes, base, mayWait = false }: ReplicaBatch,
   write: number,
 ): CachedBatch {
   invariant(base === copy.nextOffset, 'a copy has no gaps')
@@ -116,12 +116,12 @@ export function appendToCopy(
   return batch
 }
 
-export function fenceCopy(log: PartitionLog, copy: SegmentCopy, epoch: number, write: number): void {
+export function fenceReplica(log: PartitionLog, copy: SegmentReplica, epoch: number, write: number): void {
   change(log, copy, { fenceEpoch: epoch }, write)
 }
 
 /** Truncates the replica to `end`. The removed batches are not committed. */
-export function cutCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, write: number): void {
+export function truncateReplica(log: PartitionLog, copy: SegmentReplica, end: Offset, write: number): void {
   const isBehindBatches = !isSettled(copy)
   const durableEnd = copy.durableEnd
   const isInFile = copy.held.end > end || log.store.straight.has(copy)
@@ -138,7 +138,7 @@ export function cutCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, write
 }
 
 /** Marks the replica as complete. It never changes again, and all of it is flushed to its file. */
-export function sealCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, write: number): void {
+export function sealReplica(log: PartitionLog, copy: SegmentReplica, end: Offset, write: number): void {
   invariant(copy.nextOffset === end, 'a copy is sealed where it ends')
   copy.end = end
   change(log, copy, { sealedEnd: end }, write)
@@ -150,9 +150,9 @@ export function sealCopy(log: PartitionLog, copy: SegmentCopy, end: Offset, writ
  * broker relies on the metadata instead, which must not forget the segment before then. `isDurable` is called when the
  * files may be deleted.
  */
-export function dropCopy(
+export function dropReplica(
   log: PartitionLog,
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   write: number,
   isDurable: (remove: () => Promise<void>) => void,
 ): void {
@@ -168,7 +168,7 @@ export function dropCopy(
     log.inheritProducers(copy, () => isDurable(() => log.removeCopy(copy)))
     return
   }
-  const dropped = new DropNote(log, copy)
+  const dropped = new DropJournalEntry(log, copy)
   say(log, copy, {
     kind: dropped.kind,
     end: copy.nextOffset,
@@ -189,10 +189,10 @@ export function dropCopy(
  * Drops a replica that recovery found in the journal or checkpoint table but that has no files, so that later starts do
  * not find it again.
  */
-export function giveUp(store: LogStore, { id, base, topicId, partition }: FoundCopy): void {
+export function dropFoundReplica(store: LogStore, { id, base, topicId, partition }: FoundReplica): void {
   store.discardFound(id)
   store.journal.append(
-    new CopyNote({
+    new ReplicaJournalEntry({
       kind: entryKinds.drop,
       copy: { id, base },
       end: base,
@@ -204,22 +204,22 @@ export function giveUp(store: LogStore, { id, base, topicId, partition }: FoundC
   )
 }
 
-const isSettled = (copy: SegmentCopy): boolean => copy.nextOffset === copy.durableEnd
+const isSettled = (copy: SegmentReplica): boolean => copy.nextOffset === copy.durableEnd
 
-function change(log: PartitionLog, copy: SegmentCopy, changes: Partial<CopyFacts>, write: number): void {
+function change(log: PartitionLog, copy: SegmentReplica, changes: Partial<ReplicaFacts>, write: number): void {
   const before = copy.facts
   const leaderEpoch = copy.leaderEpoch
   copy.facts = { ...before, leaderEpoch, ...changes }
   const isNews = changes.producersAtBase !== undefined && before.producersAtBase === null
   // The producer state may be large, so it is written only once.
   const said = isNews ? copy.facts : { ...copy.facts, producersAtBase: null }
-  note(log, copy, entryKinds.copy, copy.nextOffset, write, encodeCopy(said), !isSettled(copy))
+  note(log, copy, entryKinds.copy, copy.nextOffset, write, encodeReplica(said), !isSettled(copy))
 }
 
 function note(
   log: PartitionLog,
-  copy: SegmentCopy,
-  kind: CopyNote['kind'],
+  copy: SegmentReplica,
+  kind: ReplicaJournalEntry['kind'],
   end: Offset,
   write: number,
   body?: Buffer,
@@ -249,8 +249,8 @@ function note(
  */
 function say(
   log: PartitionLog,
-  copy: SegmentCopy,
-  said: Omit<ConstructorParameters<typeof CopyNote>[0], 'copy' | 'isCommit'>,
+  copy: SegmentReplica,
+  said: Omit<ConstructorParameters<typeof ReplicaJournalEntry>[0], 'copy' | 'isCommit'>,
 ): void {
   const { notesBehindBatches: waiting } = log
   const before = waiting.get(copy.id) ?? 0
@@ -263,5 +263,5 @@ function say(
     said.durable()
   }
   const isCommit = copy.goesWithCommits(log.hasCommits)
-  log.store.straight.say(copy, new CopyNote({ ...said, copy, isBehindBatches, isCommit, durable }))
+  log.store.straight.say(copy, new ReplicaJournalEntry({ ...said, copy, isBehindBatches, isCommit, durable }))
 }

@@ -13,7 +13,7 @@ import type { EntryKind } from './journal-format.ts'
 import { producerTable, toProducers } from './producer-table.ts'
 import type { ProducerState } from './producers.ts'
 
-export interface CopyFacts {
+export interface ReplicaFacts {
   readonly topicId: TopicId
   readonly partition: number
   /** The segment's write epoch; 0 while this node does not know it. */
@@ -60,7 +60,7 @@ export const dropEntry = message({
 /** A replica's row in the checkpoint table. */
 export const copyRow = struct({ segmentId: int64, base: int64, ...facts })
 
-export function rowOf(copy: CopyFacts): Body<typeof copyEntry> {
+export function rowOf(copy: ReplicaFacts): Body<typeof copyEntry> {
   const { sealedEnd, producersAtBase, isOnDisk: _, ...rest } = copy
   return {
     ...rest,
@@ -71,7 +71,7 @@ export function rowOf(copy: CopyFacts): Body<typeof copyEntry> {
 }
 
 /** Decodes a row. `before` is the earlier state of the same replica; its producer state is kept if the row has none. */
-export function factsOf(row: Body<typeof copyEntry>, before: CopyFacts | null): CopyFacts {
+export function factsOf(row: Body<typeof copyEntry>, before: ReplicaFacts | null): ReplicaFacts {
   return {
     topicId: row.topicId,
     partition: row.partition,
@@ -85,7 +85,7 @@ export function factsOf(row: Body<typeof copyEntry>, before: CopyFacts | null): 
 }
 
 /** A journal entry about a replica, queued for writing. */
-export class CopyNote implements JournalEntry {
+export class ReplicaJournalEntry implements JournalEntry {
   readonly kind: EntryKind
   readonly segmentId: SegmentId
   readonly base: Offset
@@ -122,6 +122,6 @@ export class CopyNote implements JournalEntry {
 
 function nothing(): void {}
 
-export const encodeCopy = (copy: CopyFacts): Buffer => encodeRecord(copyEntry, rowOf(copy))
-export const encodeDrop = ({ topicId, partition }: Pick<CopyFacts, 'topicId' | 'partition'>): Buffer =>
+export const encodeReplica = (copy: ReplicaFacts): Buffer => encodeRecord(copyEntry, rowOf(copy))
+export const encodeDrop = ({ topicId, partition }: Pick<ReplicaFacts, 'topicId' | 'partition'>): Buffer =>
   encodeRecord(dropEntry, { topicId, partition })

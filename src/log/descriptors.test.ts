@@ -3,11 +3,11 @@ import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import fc from '../base/testing/fast-check.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
-import { Descriptors } from './descriptors.ts'
+import { FileDescriptorCache } from './descriptors.ts'
 import { ReadWindow } from './read-window.ts'
 import { Gate, rest, turn, until } from './testing/journal.ts'
 
-const readByte = (descriptors: Descriptors, path: string) =>
+const readByte = (descriptors: FileDescriptorCache, path: string) =>
   descriptors.use(path, 'read', async file => {
     const target = Buffer.alloc(1)
     await file.read(target, 0)
@@ -23,7 +23,7 @@ async function diskWith(count: number, options = {}): Promise<MemoryDisk> {
 describe('descriptors', () => {
   it('are shared by those who use a file at once, and kept for the next', async () => {
     const disk = await diskWith(3)
-    const descriptors = new Descriptors(disk, 10)
+    const descriptors = new FileDescriptorCache(disk, 10)
     await Promise.all([0, 0, 1, 0].map(i => readByte(descriptors, `f${i}`)))
     await readByte(descriptors, 'f0')
     assert.deepEqual([...disk.openPaths].sort(), ['f0', 'f1'])
@@ -33,7 +33,7 @@ describe('descriptors', () => {
 
   it('that are forgotten while in use are closed after their user is done', async () => {
     const disk = await diskWith(1)
-    const descriptors = new Descriptors(disk, 10)
+    const descriptors = new FileDescriptorCache(disk, 10)
     await readByte(descriptors, 'f0')
     const [byte] = await Promise.all([readByte(descriptors, 'f0'), descriptors.forget('f0')])
     assert.deepEqual([byte, disk.openPaths, disk.violations], [0, [], []])
@@ -41,7 +41,7 @@ describe('descriptors', () => {
 
   it('beyond the limit are closed in the order of their last use', async () => {
     const disk = await diskWith(5)
-    const descriptors = new Descriptors(disk, 3)
+    const descriptors = new FileDescriptorCache(disk, 3)
     for (const i of [0, 1, 2, 0, 3, 4]) await readByte(descriptors, `f${i}`)
     await rest(3)
     assert.deepEqual([...disk.openPaths].sort(), ['f0', 'f3', 'f4'])
@@ -49,7 +49,7 @@ describe('descriptors', () => {
 
   it('in use stay open beyond the limit, and go when their users do', async () => {
     const disk = await diskWith(4)
-    const descriptors = new Descriptors(disk, 1)
+    const descriptors = new FileDescriptorCache(disk, 1)
     const done = Promise.withResolvers<void>()
     const users = [0, 1, 2, 3].map(i => descriptors.use(`f${i}`, 'read', () => done.promise))
     await rest(3)
@@ -65,7 +65,7 @@ describe('descriptors', () => {
     const fault = ({ kind, path }: Operation): Fault | null =>
       failing.is && kind === 'write' && path === 'f0' ? { error: 'ENOSPC' } : null
     const disk = await diskWith(4, { fault })
-    const descriptors = new Descriptors(disk, 1)
+    const descriptors = new FileDescriptorCache(disk, 1)
     await assert.rejects(descriptors.writeSynced('f0', [Buffer.from('abc')], 0), { code: 'ENOSPC' })
     for (const i of [1, 2, 3]) await readByte(descriptors, `f${i}`)
     await rest(3)
@@ -81,7 +81,7 @@ describe('descriptors', () => {
     const full = { is: true }
     const fault = ({ kind }: Operation): Fault | null => (full.is && kind === 'sync' ? { error: 'EDQUOT' } : null)
     const disk = await diskWith(1, { fault })
-    const descriptors = new Descriptors(disk, 10)
+    const descriptors = new FileDescriptorCache(disk, 10)
     const done = Promise.withResolvers<void>()
     const reading = descriptors.use('f0', 'read', () => done.promise)
     await assert.rejects(descriptors.writeSynced('f0', [Buffer.from('abc')], 0), { code: 'DISK_FULL' })
@@ -100,7 +100,7 @@ describe('descriptors', () => {
 
   it('say that the disk failed when a sync does', async () => {
     const fault = ({ kind }: Operation): Fault | null => (kind === 'sync' ? { error: 'EIO' } : null)
-    const descriptors = new Descriptors(await diskWith(1, { fault }), 10)
+    const descriptors = new FileDescriptorCache(await diskWith(1, { fault }), 10)
     await assert.rejects(
       descriptors.writeSynced('f0', [Buffer.from('abc')], 0),
       (error: unknown) => error instanceof TidelogError && error.code === 'DISK_FAILED',
@@ -111,7 +111,7 @@ describe('descriptors', () => {
     let refused = 2
     const fault = ({ kind }: Operation): Fault | null => (kind === 'open' && refused-- > 0 ? { error: 'EMFILE' } : null)
     const disk = await diskWith(1, { fault })
-    const descriptors = new Descriptors(disk, 10)
+    const descriptors = new FileDescriptorCache(disk, 10)
     // The one who asks again does so before the other who was refused has noticed.
     const again = readByte(descriptors, 'f0').catch(() => readByte(descriptors, 'f0'))
     const others = Array.from({ length: 3 }, () => readByte(descriptors, 'f0').catch(error => error.code))
@@ -133,7 +133,7 @@ describe('descriptors', () => {
         await readByte(descriptors, 'f0').catch(() => {})
       }
       const disk = await diskWith(1, { fault, onFault: () => late.push(joinLater()) })
-      const descriptors = new Descriptors(disk, 10)
+      const descriptors = new FileDescriptorCache(disk, 10)
       await readByte(descriptors, 'f0').catch(() => readByte(descriptors, 'f0'))
       await Promise.all(late)
       assert.equal(await readByte(descriptors, 'f0'), 0)
@@ -146,7 +146,7 @@ describe('descriptors', () => {
   it('close waits for those who still read', async () => {
     const gate = new Gate()
     const disk = await diskWith(1, { schedule: gate.schedule })
-    const descriptors = new Descriptors(disk, 10)
+    const descriptors = new FileDescriptorCache(disk, 10)
     gate.hold('read')
     const reading = readByte(descriptors, 'f0')
     await until(() => gate.held.length === 1)
@@ -168,7 +168,7 @@ describe('descriptors', () => {
     await fc.assert(
       fc.asyncProperty(fc.array(ask, { maxLength: 40 }), fc.integer({ min: 1, max: 5 }), async (asks, limit) => {
         const disk = await diskWith(8)
-        const descriptors = new Descriptors(disk, limit)
+        const descriptors = new FileDescriptorCache(disk, limit)
         const running: Promise<unknown>[] = []
         const writing = new Set<number>()
         for (const { file, write, wait } of asks) {

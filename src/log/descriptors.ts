@@ -7,20 +7,20 @@ import { isDiskFull, systemCode, TidelogError } from '../base/errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../io/disk.ts'
 import { syncFile } from './whole-file.ts'
 
-interface Held {
+interface OpenDescriptor {
   readonly opening: Promise<DiskFile>
   users: number
   dirty: boolean
   onUnused: (() => void) | null
 }
 
-export class Descriptors {
+export class FileDescriptorCache {
   /** Called when a read finds a file missing or corrupt. The file may simply have been deleted a moment ago. */
   onUnreadable: (path: string) => void = () => {}
   readonly #disk: Disk
   readonly #limit: number
   /** Least recently used first. */
-  readonly #held = new Map<string, Held>()
+  readonly #held = new Map<string, OpenDescriptor>()
   readonly #closing = new Set<Promise<void>>()
   #closed = false
 
@@ -93,7 +93,7 @@ export class Descriptors {
   }
 
   /** Stops handing out this descriptor, and closes it when its last user is done. */
-  #retire(path: string, held: Held): Promise<void> {
+  #retire(path: string, held: OpenDescriptor): Promise<void> {
     if (this.#held.get(path) === held) this.#held.delete(path)
     const unused = new Promise<void>(resolve => (held.onUnused = resolve)).then(() => this.#close(held))
     const retiring = unused.finally(() => this.#closing.delete(retiring))
@@ -101,7 +101,7 @@ export class Descriptors {
     return retiring
   }
 
-  async #close(held: Held): Promise<void> {
+  async #close(held: OpenDescriptor): Promise<void> {
     const closing = held.opening
       .then(file => file.close())
       .catch(() => {})
@@ -117,14 +117,14 @@ export class Descriptors {
     await Promise.all(this.#closing)
   }
 
-  #hold(path: string, mode: OpenMode): Held {
+  #hold(path: string, mode: OpenMode): OpenDescriptor {
     const known = this.#held.get(path)
     if (known !== undefined) {
       this.#held.delete(path)
       this.#held.set(path, known)
       return known
     }
-    const held: Held = {
+    const held: OpenDescriptor = {
       opening: this.#disk.open(path, mode === 'read' ? 'write' : mode),
       users: 0,
       dirty: false,

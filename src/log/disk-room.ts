@@ -8,10 +8,10 @@
  * The components that need disk space. `journal`: writes of groups into existing files. `files`: creation of the next
  * journal file. `segments`: the flusher. `start`: a starting node.
  */
-export type RoomSeeker = 'journal' | 'files' | 'segments' | 'start'
+export type DiskWriter = 'journal' | 'files' | 'segments' | 'start'
 
-export class DiskRoom {
-  readonly #refused = new Set<RoomSeeker>()
+export class DiskFullTracker {
+  readonly #refused = new Set<DiskWriter>()
   readonly #onChange: (full: unknown) => void
 
   /**
@@ -26,17 +26,17 @@ export class DiskRoom {
     return this.#refused.size > 0
   }
 
-  isRefused(who: RoomSeeker): boolean {
+  isRefused(who: DiskWriter): boolean {
     return this.#refused.has(who)
   }
 
-  refuse(who: RoomSeeker, why: unknown): void {
+  refuse(who: DiskWriter, why: unknown): void {
     const wasFull = this.isFull
     this.#refused.add(who)
     if (!wasFull) this.#onChange(why)
   }
 
-  give(who: RoomSeeker): void {
+  give(who: DiskWriter): void {
     if (this.#refused.delete(who) && !this.isFull) this.#onChange(null)
   }
 }

@@ -8,9 +8,9 @@ import type { JournalRun, Pinned } from './forwarding.ts'
 import type { JournalFile } from './journal-files.ts'
 import { entryKinds } from './journal-format.ts'
 import type { PartitionLog } from './partition-log.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
-export class DropNote implements Pinned {
+export class DropJournalEntry implements Pinned {
   readonly kind = entryKinds.drop
   readonly segmentId: number
   readonly base: number
@@ -19,10 +19,10 @@ export class DropNote implements Pinned {
   readonly body: Rope
   file: JournalFile | null = null
   readonly #log: PartitionLog
-  readonly #copy: SegmentCopy
+  readonly #copy: SegmentReplica
   #isHurried = false
 
-  constructor(log: PartitionLog, copy: SegmentCopy) {
+  constructor(log: PartitionLog, copy: SegmentReplica) {
     this.#log = log
     this.#copy = copy
     this.segmentId = copy.id

@@ -6,7 +6,7 @@
 import type { JournalPosition } from './journal.ts'
 import type { JournalFile } from './journal-files.ts'
 import { sectorBytes } from './journal-format.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 export interface FileNow {
   readonly path: string
@@ -28,7 +28,7 @@ export function journalNow(live: readonly JournalFile[], at: Pick<JournalPositio
   })
 }
 
-export function copyNow(copy: SegmentCopy): FileNow[] {
+export function replicaFilesNow(copy: SegmentReplica): FileNow[] {
   const { logPath, sealPath, isFlushed, hasFile, bytes, held } = copy
   if (isFlushed) {
     return [

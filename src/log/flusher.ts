@@ -15,9 +15,9 @@
  * A full disk blocks the flusher but never fails it. It retries, and `blocked` signals to appends that they should not
  * wait for memory. A failed sync ends the process.
  */
-import { isPassing, TidelogError } from '../base/errors.ts'
+import { isTransient, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
-import { BackgroundPace, Inflow, pieceBytes, restPerWork } from './background-pace.ts'
+import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork } from './background-pace.ts'
 import type { PartitionFlush } from './partition-flush.ts'
 
 export interface FlushSettings {
@@ -69,8 +69,8 @@ const hurryMs = 1500
 
 export class Flusher {
   readonly #clock: Clock
-  readonly #pace: BackgroundPace
-  readonly #inflow: Inflow
+  readonly #pace: BackgroundWriteThrottle
+  readonly #inflow: IngestRate
   readonly #settings: FlushSettings
   readonly #journal: FlushJournal
   readonly #pressure: () => number
@@ -103,10 +103,10 @@ export class Flusher {
     onBlocked: (error: unknown) => void
   }) {
     this.#clock = options.clock
-    this.#pace = new BackgroundPace(options.clock)
+    this.#pace = new BackgroundWriteThrottle(options.clock)
     this.#settings = options.settings
     this.#journal = options.journal
-    this.#inflow = new Inflow(options.clock, () => options.journal.bytesSoFar())
+    this.#inflow = new IngestRate(options.clock, () => options.journal.bytesSoFar())
     this.#pressure = options.pressure
     this.#onProgress = options.onProgress
     this.#onFailure = options.onFailure
@@ -236,7 +236,7 @@ export class Flusher {
 
   /** A full disk and a lack of file descriptors are transient, and are retried. Any other error is fatal. */
   #refused(error: unknown): void {
-    if (isPassing(error)) {
+    if (isTransient(error)) {
       if (!this.#blocked) this.#onBlocked(error)
       this.#blocked = true
       this.#pausing = true

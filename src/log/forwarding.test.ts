@@ -3,10 +3,10 @@ import { describe, it } from 'node:test'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { FileSystem } from '../sim/testing/file-system.ts'
 import { loadCheckpointTable } from './checkpoint.ts'
-import { Forwarding } from './forwarding.ts'
+import { JournalForwarding } from './forwarding.ts'
 import type { JournalFile } from './journal-files.ts'
 import { entryKinds } from './journal-format.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import { Copies } from './testing/copies.ts'
 import { readJournal, rest, TestEntry, until } from './testing/journal.ts'
 import { Chain, type OpenStore, openStore, smallStore, storedAt, TestPartition, testBatch } from './testing/log.ts'
@@ -23,7 +23,7 @@ function asItIs({ files }: MemoryDisk): MemoryDisk {
 }
 
 /** So much to one copy, which is flushed when the journal is long. */
-async function write(copies: Copies, copy: SegmentCopy, bytes: number): Promise<void> {
+async function write(copies: Copies, copy: SegmentReplica, bytes: number): Promise<void> {
   for (let written = 0; written < bytes; written += 10_000) {
     for (let i = 0; i < 10; i++) copies.append(copy, testBatch({ fill: 1000 }))
     await copies.settled()
@@ -161,7 +161,7 @@ it('an old file is needed until what replaces it is synced', async () => {
   const { files } = copies.store
   const [oldest, ...others] = files.live as [JournalFile, ...JournalFile[]]
   const newest = others.at(-1) as JournalFile
-  const forwarding = new Forwarding({
+  const forwarding = new JournalForwarding({
     ...{ files, partitions: new Set([copies.log]), dropped: new Set(), thinBytes: 1 << 20 },
     ...{ journalBytesMax: 1 << 20, fileBytes: 1 << 20 },
     ...{ writtenBytes: () => 0, surplus: () => oldest.seq, onDone: () => {} },

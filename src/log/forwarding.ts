@@ -19,7 +19,7 @@
  * are prepared; the rest is left to the flusher.
  */
 import type { Rope } from '../base/rope.ts'
-import type { DropNote } from './drop-note.ts'
+import type { DropJournalEntry } from './drop-note.ts'
 import type { JournalEntry } from './journal.ts'
 import type { JournalFile, JournalFiles } from './journal-files.ts'
 import { type EntryKind, entryHeaderBytes, groupHeaderBytes, toSector } from './journal-format.ts'
@@ -46,10 +46,10 @@ export interface JournalRun {
   entries(): readonly Pinned[]
 }
 
-export interface ForwardingGround {
+export interface ForwardingDeps {
   readonly files: JournalFiles
   readonly partitions: ReadonlySet<PartitionLog>
-  readonly dropped: ReadonlySet<DropNote>
+  readonly dropped: ReadonlySet<DropJournalEntry>
   /** Runs smaller than this are thin. */
   readonly thinBytes: number
   readonly journalBytesMax: number
@@ -85,14 +85,14 @@ const thinRoundBytesMax = 32 << 20
 /** The factor by which runs are expected to grow before the next round. */
 const growth = 1.5
 
-export class Forwarding {
-  readonly #ground: ForwardingGround
+export class JournalForwarding {
+  readonly #ground: ForwardingDeps
   #underWay = 0
   /** The remaining budget of bytes that may be forwarded. */
   #leftBytes: number
   #countedBytes = 0
 
-  constructor(ground: ForwardingGround) {
+  constructor(ground: ForwardingDeps) {
     this.#ground = ground
     this.#leftBytes = ground.journalBytesMax * forwardedShare
   }

@@ -4,7 +4,7 @@
  */
 import type { Offset, Position, SegmentId, TopicId } from '../base/ids.ts'
 import { type CheckpointRow, type Held, type Progress, toAborted, toHeld, toPoints } from './checkpoint.ts'
-import type { CopyFacts } from './copy-facts.ts'
+import type { ReplicaFacts } from './copy-facts.ts'
 import type { JournalFile } from './journal-files.ts'
 import { toProducers } from './producer-table.ts'
 import type { ProducerState } from './producers.ts'
@@ -45,17 +45,17 @@ export interface FoundSegment {
   /** How many journal corruptions of unknown extent had been seen at this segment's latest entry. */
   damageSeen: number
   /** The replica's state as recorded on disk. Null if only the metadata knows the replica. */
-  facts: CopyFacts | null
+  facts: ReplicaFacts | null
   /** The base offset; valid only if `facts` is set. */
   base: Offset
   /**
    * Set if the replica was dropped and nothing was flushed for the segment since. Any files that it still has must be
    * deleted.
    */
-  dropped: DroppedCopy | null
+  dropped: DroppedReplica | null
 }
 
-export interface DroppedCopy {
+export interface DroppedReplica {
   readonly topicId: TopicId
   readonly partition: number
   readonly base: Offset
@@ -115,7 +115,7 @@ export function toProgress(
  * Removes the duplicates that forwarding (`forwarding.ts`) creates: a batch counts at its first position. A corrupt
  * batch is lost only if no other occurrence is intact.
  */
-export function settleRepeats(found: FoundSegment): void {
+export function deduplicateBatches(found: FoundSegment): void {
   if (found.lost.length > 0) {
     const bases = new Set(found.batches.map(({ base }) => base))
     found.lost = found.lost.filter(({ base }) => !bases.has(base)).sort((a, b) => a.base - b.base)

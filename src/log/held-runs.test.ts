@@ -3,14 +3,14 @@ import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import type { LogStoreSettings } from './log-store.ts'
-import type { SegmentCopy } from './segment-copy.ts'
-import type { StraightSettings } from './straight-runs.ts'
+import type { SegmentReplica } from './segment-copy.ts'
+import type { JournalBypassSettings } from './straight-runs.ts'
 import { Copies } from './testing/copies.ts'
 import { rest } from './testing/journal.ts'
 import { testBatch } from './testing/log.ts'
 
 describe('a large run of a copy of which something may yet be cut off', () => {
-  const straight: StraightSettings = { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 0, inCluster: true }
+  const straight: JournalBypassSettings = { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 0, inCluster: true }
   const large = (text: string) => testBatch({ fill: 400, text })
   const has = ({ disk }: Copies, text: string, ending: string) =>
     disk.files.walk().some(path => path.endsWith(ending) && disk.files.peek(path).includes(text))
@@ -20,7 +20,7 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     disk = new MemoryDisk({}),
     settings: Partial<LogStoreSettings> = {},
     batch = large,
-  ): Promise<{ copies: Copies; one: SegmentCopy }> {
+  ): Promise<{ copies: Copies; one: SegmentReplica }> {
     const copies = await Copies.open(disk, { straight, ...settings })
     copies.committed = 0
     const one = copies.begin(1)

@@ -10,14 +10,14 @@
  * reserved for entries that must be written even then: Raft entries, checkpoints, marks and a limited amount of offset
  * commits.
  */
-import { isDiskFull, isPassing, TidelogError } from '../base/errors.ts'
+import { isDiskFull, isTransient, TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
-import { BackgroundPace, pieceBytes } from './background-pace.ts'
+import { BackgroundWriteThrottle, pieceBytes } from './background-pace.ts'
 import type { CommitPaceSettings } from './commit-pace.ts'
-import { DiskRoom } from './disk-room.ts'
+import { DiskFullTracker } from './disk-room.ts'
 import {
   encodeFileHeader,
   journalVersion,
@@ -26,7 +26,7 @@ import {
   toSector,
   unusedFileSeq,
 } from './journal-format.ts'
-import { RenewableFile } from './renewable-file.ts'
+import { ReopenableFile } from './renewable-file.ts'
 import { isFailedSync, syncFile, syncFolder } from './whole-file.ts'
 
 export const journalFolder = 'journal'
@@ -64,7 +64,7 @@ export interface JournalFile {
   readonly name: string
   readonly bytes: number
   readonly salt: number
-  readonly file: RenewableFile
+  readonly file: ReopenableFile
   /** The number of entries in this file that are still needed. */
   pins: number
   /**
@@ -77,7 +77,7 @@ export interface JournalFile {
 interface Spare {
   readonly name: string
   readonly bytes: number
-  readonly file: RenewableFile
+  readonly file: ReopenableFile
 }
 
 /** The journal files that recovery finds. */
@@ -114,8 +114,8 @@ export class JournalFiles {
   readonly #onRoom: () => void
   readonly #onTaken: () => void
   readonly #onFailure: (error: unknown) => void
-  readonly #room: DiskRoom
-  readonly #pace: BackgroundPace
+  readonly #room: DiskFullTracker
+  readonly #pace: BackgroundWriteThrottle
   readonly #live: JournalFile[] = []
   readonly #spares: Spare[] = []
   #sparesWanted = spareTarget
@@ -144,7 +144,7 @@ export class JournalFiles {
     /** Called when a file has been added to the live files. */
     onTaken?: () => void
     onFailure: (error: unknown) => void
-    room?: DiskRoom
+    room?: DiskFullTracker
   }) {
     this.#disk = options.disk
     this.#clock = options.clock
@@ -154,8 +154,8 @@ export class JournalFiles {
     this.#onRoom = options.onRoom
     this.#onTaken = options.onTaken ?? (() => {})
     this.#onFailure = options.onFailure
-    this.#room = options.room ?? new DiskRoom()
-    this.#pace = new BackgroundPace(options.clock)
+    this.#room = options.room ?? new DiskFullTracker()
+    this.#pace = new BackgroundWriteThrottle(options.clock)
   }
 
   /** The format version of newly started files. */
@@ -352,7 +352,7 @@ export class JournalFiles {
       this.#onRoom()
     } catch (error) {
       if (isGivenUp(error)) return
-      if (!isPassing(error)) {
+      if (!isTransient(error)) {
         this.#hasFailed = true
         return this.#onFailure(error)
       }
@@ -402,7 +402,7 @@ export class JournalFiles {
    */
   async #create(bytes: number, when: 'now' | 'background' = 'now'): Promise<Spare> {
     const name = `${journalFolder}/${String(this.#nextSlot++).padStart(6, '0')}.journal`
-    const file = await RenewableFile.open(this.#disk, name, 'create')
+    const file = await ReopenableFile.open(this.#disk, name, 'create')
     try {
       for (let at = 0; at < bytes; ) {
         const beganMs = this.#clock.monotonicMs()
@@ -416,7 +416,7 @@ export class JournalFiles {
       await syncFile(file, name)
       await syncFolder(this.#disk, journalFolder)
     } catch (error) {
-      if (isFailedSync(error) || !(isPassing(error) || isGivenUp(error))) {
+      if (isFailedSync(error) || !(isTransient(error) || isGivenUp(error))) {
         await file.close().catch(() => {})
         throw error
       }
@@ -432,7 +432,7 @@ export class JournalFiles {
    * Syncs and pauses between two pieces of a file that is created in the background. Throws if the journal is closing
    * and no longer needs the file.
    */
-  async #yieldDisk(file: RenewableFile, name: string, beganMs: number): Promise<void> {
+  async #yieldDisk(file: ReopenableFile, name: string, beganMs: number): Promise<void> {
     // If files were still being used up quickly, the next one would have been requested by now.
     if (!this.#closed && this.#clock.monotonicMs() - this.#wantedAtMs > quietMs) this.#pace.relax()
     if (!this.#pace.isHurried) {
@@ -461,7 +461,7 @@ function zerosOf(bytes: number): Buffer[] {
 }
 
 function unlessPassing(error: unknown): void {
-  if (!isPassing(error)) throw error
+  if (!isTransient(error)) throw error
 }
 
 const isGivenUp = (error: unknown): boolean => error instanceof TidelogError && error.code === 'CLOSED'

@@ -8,7 +8,7 @@
  * valid at any position, so the group header also has a checksum over them. Entries that an earlier write left at the
  * same position thus cannot complete a torn group.
  */
-import { crc32c, crc32cOfStretch } from '../base/crc32c.ts'
+import { crc32c, crc32cOfRange } from '../base/crc32c.ts'
 import { invariant } from '../base/invariant.ts'
 import { crc32cOfRope, type Rope } from '../base/rope.ts'
 import { batchUnsummedBytes, readInt64, writeInt64 } from '../wire/record-batch.ts'
@@ -131,13 +131,13 @@ export function encodeGroupHeader(target: Buffer, at: number, header: GroupHeade
   target.writeUInt32BE(header.bytes, at + 36)
   target.writeUInt32BE(header.entries, at + 40)
   target.writeUInt32BE(header.entriesChecksum, at + 44)
-  target.writeUInt32BE(crc32cOfStretch(target, at + 8, at + groupHeaderBytes, salt), at + 4)
+  target.writeUInt32BE(crc32cOfRange(target, at + 8, at + groupHeaderBytes, salt), at + 4)
 }
 
 /** Returns the group header if its checksum is valid, or null. The caller checks whether it is the expected group. */
 export function decodeGroupHeader(source: Buffer, at: number, salt: number): GroupHeader | null {
   if (at + groupHeaderBytes > source.length || source.readUInt32BE(at) !== groupMagic) return null
-  if (source.readUInt32BE(at + 4) !== crc32cOfStretch(source, at + 8, at + groupHeaderBytes, salt)) return null
+  if (source.readUInt32BE(at + 4) !== crc32cOfRange(source, at + 8, at + groupHeaderBytes, salt)) return null
   return {
     fileSeq: readInt64(source, at + 8),
     groupSeq: readInt64(source, at + 16),
@@ -199,15 +199,15 @@ export function entryCrcMatches(source: Buffer, at: number, header: EntryHeader,
 
 /** Continues a group's `entriesChecksum` with the entry whose header is at `at`. */
 export function addEntryChecksum(previous: number, source: Buffer, at: number): number {
-  return crc32cOfStretch(source, at + 4, at + 8, previous)
+  return crc32cOfRange(source, at + 4, at + 8, previous)
 }
 
 function entryHeaderCrc(source: Buffer, at: number): number {
-  return crc32cOfStretch(source, at + 8, at + 44, crc32cOfStretch(source, at, at + 4))
+  return crc32cOfRange(source, at + 8, at + 44, crc32cOfRange(source, at, at + 4))
 }
 
 function entryCrc(source: Buffer, at: number, header: EntryHeader, body: Rope): number {
-  const ofHeader = crc32cOfStretch(source, at + 8, at + entryHeaderBytes, crc32cOfStretch(source, at, at + 4))
+  const ofHeader = crc32cOfRange(source, at + 8, at + entryHeaderBytes, crc32cOfRange(source, at, at + 4))
   const covered = header.kind === entryKinds.batch ? Math.min(batchUnsummedBytes, body.length) : body.length
   return crc32cOfRope(body, 0, covered, ofHeader)
 }

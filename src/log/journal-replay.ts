@@ -21,7 +21,7 @@ import {
 } from './journal-format.ts'
 import { type CheckedGroup, findGroup, type GroupStep, JournalWalk, type Reads, scanBytes } from './journal-walk.ts'
 import { ReadWindow } from './read-window.ts'
-import { RenewableFile } from './renewable-file.ts'
+import { ReopenableFile } from './renewable-file.ts'
 import { syncFile } from './whole-file.ts'
 
 /**
@@ -38,7 +38,7 @@ export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: 
   const spares: FoundFiles['spares'][number][] = []
   for (const slot of slots) {
     const name = `${journalFolder}/${slot}`
-    const file = await RenewableFile.open(disk, name, 'write')
+    const file = await ReopenableFile.open(disk, name, 'write')
     const bytes = await file.size()
     const header = await readFileHeader(file, name)
     if (header?.fileSeq === unusedFileSeq) {
@@ -191,10 +191,10 @@ export async function replayJournal(
   provenThrough: number,
   visitor: ReplayVisitor,
 ): Promise<ReplayEnd> {
-  return new Replay(live, provenThrough, visitor).run()
+  return new JournalReplay(live, provenThrough, visitor).run()
 }
 
-class Replay {
+class JournalReplay {
   readonly #live: readonly JournalFile[]
   readonly #visitor: ReplayVisitor
   readonly #provenThrough: number

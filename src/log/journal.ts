@@ -10,12 +10,12 @@
  * whether the write or the sync reports it. The same group is then written again through a new descriptor, and
  * `stalled` is true meanwhile.
  */
-import { isDiskFull, isPassing, TidelogError } from '../base/errors.ts'
+import { isDiskFull, isTransient, TidelogError } from '../base/errors.ts'
 import { Histogram, latencyBoundsMs } from '../base/histogram.ts'
 import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep, type Timer } from '../io/clock.ts'
-import { CommitPace } from './commit-pace.ts'
-import { DiskRoom } from './disk-room.ts'
+import { GroupCommitPolicy } from './commit-pace.ts'
+import { DiskFullTracker } from './disk-room.ts'
 import type { JournalFile, JournalFiles, JournalSettings } from './journal-files.ts'
 import {
   addEntryChecksum,
@@ -30,7 +30,7 @@ import {
   toSector,
 } from './journal-format.ts'
 import { JournalQueue, type Rank, rankOf, ranks } from './journal-queue.ts'
-import type { RenewableFile } from './renewable-file.ts'
+import type { ReopenableFile } from './renewable-file.ts'
 import { syncFile } from './whole-file.ts'
 
 /** An entry to be written. The journal calls back in order: `placed`, then `written`, then `durable`. */
@@ -64,7 +64,7 @@ export interface JournalEntry {
 }
 
 /** Supplies the entries from older files that are rewritten at the start of a new file (`forwarding.ts`). */
-export interface Forwarded {
+export interface EntryForwarder {
   /** True if forwarding is urgent enough to use the last spare file. */
   readonly isDue: boolean
   begin(): readonly JournalEntry[]
@@ -111,10 +111,10 @@ export class Journal {
   readonly #onFailure: (error: TidelogError) => void
   readonly #onCommitted: () => void
   readonly #onShort: () => void
-  readonly #forwarded: Forwarded
-  readonly #room: DiskRoom
+  readonly #forwarded: EntryForwarder
+  readonly #room: DiskFullTracker
   readonly #queue = new JournalQueue()
-  readonly #pace: CommitPace | null
+  readonly #pace: GroupCommitPolicy | null
   /** Ends the current wait for more batches. Null while the journal is not waiting. */
   #endGathering: (() => void) | null = null
   /** Bytes of the reserve that offset commits have used since there last was a spare file. */
@@ -122,7 +122,7 @@ export class Journal {
   /**
    * The file that this process has fully synced at least once, including any bytes that an earlier process left in it.
    */
-  #settled: RenewableFile | null = null
+  #settled: ReopenableFile | null = null
   #file: JournalFile | null
   #position: number
   #groupSeq: number
@@ -155,8 +155,8 @@ export class Journal {
      * Repeated periodically while the shortage lasts.
      */
     onShort?: () => void
-    forwarded?: Forwarded
-    room?: DiskRoom
+    forwarded?: EntryForwarder
+    room?: DiskFullTracker
   }) {
     this.#clock = options.clock
     this.#files = options.files
@@ -165,8 +165,9 @@ export class Journal {
     this.#onCommitted = options.onCommitted ?? (() => {})
     this.#onShort = options.onShort ?? (() => {})
     this.#forwarded = options.forwarded ?? { isDue: false, begin: () => [] }
-    this.#room = options.room ?? new DiskRoom()
-    this.#pace = options.settings.pace === undefined ? null : new CommitPace(options.clock, options.settings.pace)
+    this.#room = options.room ?? new DiskFullTracker()
+    this.#pace =
+      options.settings.pace === undefined ? null : new GroupCommitPolicy(options.clock, options.settings.pace)
     this.#file = options.at.file
     this.#position = options.at.position
     this.#groupSeq = options.at.groupSeq
@@ -293,7 +294,7 @@ export class Journal {
   }
 
   /** Reports a queued entry to the commit pace. A checkpoint neither starts a wait nor ends one. */
-  #tellPace(pace: CommitPace, entry: JournalEntry): void {
+  #tellPace(pace: GroupCommitPolicy, entry: JournalEntry): void {
     if (entry.mayWait === true && entry.isEager !== true) pace.noteBatch(entry.end - entry.base, entry.body.length)
     else if (entry.kind !== entryKinds.checkpoint) pace.noteUrgent()
     if (pace.isDue) this.#endGathering?.()
@@ -362,7 +363,7 @@ export class Journal {
     const next = isOrdinary
       ? (this.#files.take(toSector(bytes), critical) ?? (this.#mayTakeLast() ? this.#files.takeLast() : null))
       : await this.#files.takeOversize(toSector(bytes)).catch(error => {
-          if (isPassing(error)) return null
+          if (isTransient(error)) return null
           throw error
         })
     if (next === null) {
@@ -494,7 +495,7 @@ export class Journal {
         this.#room.give('journal')
         return true
       } catch (error) {
-        const isPassed = isDiskFull(error) || (isSpent && isPassing(error))
+        const isPassed = isDiskFull(error) || (isSpent && isTransient(error))
         if (!isPassed) throw asFailure(error, `cannot write the journal file ${name}`)
         this.#room.refuse('journal', error)
       }
@@ -514,7 +515,7 @@ export class Journal {
 
   /** Writes and syncs. Uses one system call, unless an entry must be notified between the write and the sync. */
   async #write(
-    file: RenewableFile,
+    file: ReopenableFile,
     name: string,
     chunks: readonly Buffer[],
     position: number,

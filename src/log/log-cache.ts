@@ -62,7 +62,7 @@ const evictAbove = 0.75
 const keptShareMin = 0.75
 
 /** The slab and position at which the next short, or long, batch is stored. */
-interface Filling {
+interface SlabCursor {
   slab: Slab | null
   at: number
 }
@@ -71,8 +71,8 @@ export class LogCache {
   readonly #bytesMax: number
   readonly #slabBytes: number
   readonly #wipes: boolean
-  readonly #short: Filling = { slab: null, at: 0 }
-  readonly #long: Filling = { slab: null, at: 0 }
+  readonly #short: SlabCursor = { slab: null, at: 0 }
+  readonly #long: SlabCursor = { slab: null, at: 0 }
   /** Request buffers that the cache holds because batches stay in them. */
   readonly #arrived = new Map<PooledBuffer, Slab>()
   #arrivedBytes = 0
@@ -229,7 +229,7 @@ export class LogCache {
    * Returns the slab that is being filled, or starts the next one. A batch that fits in one slab is not split just to
    * use a slab's last few bytes.
    */
-  #slabFor(filling: Filling, bytes: number): Slab {
+  #slabFor(filling: SlabCursor, bytes: number): Slab {
     const room = this.#slabBytes - filling.at
     const isWorthCutting = room >= this.#slabBytes / 8 && bytes > this.#slabBytes / 8
     if (filling.slab !== null && room > 0 && (bytes <= room || isWorthCutting)) return filling.slab

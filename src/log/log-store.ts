@@ -10,22 +10,22 @@ import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
-import { CheckedStretches } from './checked-stretches.ts'
+import { VerifiedRanges } from './checked-stretches.ts'
 import { checkpointEntry, loadCheckpointTable, saveCheckpointTable, toAborted, toHeld } from './checkpoint.ts'
-import { checkpointRows, copyRows } from './checkpoint-note.ts'
-import { type CopyFacts, copyEntry, dropEntry, factsOf } from './copy-facts.ts'
-import { Descriptors } from './descriptors.ts'
-import { DiskRoom } from './disk-room.ts'
-import type { DropNote } from './drop-note.ts'
+import { checkpointRows, replicaRows } from './checkpoint-note.ts'
+import { copyEntry, dropEntry, factsOf, type ReplicaFacts } from './copy-facts.ts'
+import { FileDescriptorCache } from './descriptors.ts'
+import { DiskFullTracker } from './disk-room.ts'
+import type { DropJournalEntry } from './drop-note.ts'
 import { type FileNow, journalNow } from './files-now.ts'
 import { Flusher, type FlushSettings } from './flusher.ts'
-import { Forwarding } from './forwarding.ts'
+import { JournalForwarding } from './forwarding.ts'
 import {
+  deduplicateBatches,
   type FoundBatch,
   type FoundSegment,
   newFound,
   pointOf,
-  settleRepeats,
   takeRow,
   toProgress,
 } from './found-segment.ts'
@@ -46,16 +46,16 @@ import { topicsFolder } from './paths.ts'
 import { toProducers } from './producer-table.ts'
 import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
 import { ReplayCache } from './replay-cache.ts'
-import { RoomWatch, type Watched } from './room-watch.ts'
-import { StraightRuns, type StraightSettings } from './straight-runs.ts'
-import { decodeSound, syncFolder } from './whole-file.ts'
+import { DiskSpaceMonitor, type MonitoredDisk } from './room-watch.ts'
+import { JournalBypass, type JournalBypassSettings } from './straight-runs.ts'
+import { decodeOrThrowCorrupt, syncFolder } from './whole-file.ts'
 
 export interface LogStoreSettings {
   readonly journal: JournalSettings
   readonly cacheBytes: number
   readonly flush: FlushSettings
   /** Settings for large batches that bypass the journal. Null or absent disables the bypass. */
-  readonly straight?: StraightSettings | null
+  readonly straight?: JournalBypassSettings | null
   readonly openFilesMax: number
   readonly acceptDataLoss: boolean
   /** Overwrites memory that readers have released, to expose a use after release. For tests and simulations. */
@@ -75,7 +75,12 @@ export type LogEvent =
   | { readonly event: 'unblocked' }
   | { readonly event: 'disk full'; readonly why: string; readonly isStart: boolean }
   | { readonly event: 'disk has room' }
-  | { readonly event: 'little room'; readonly freeBytes: number; readonly totalBytes: number; readonly of: Watched }
+  | {
+      readonly event: 'little room'
+      readonly freeBytes: number
+      readonly totalBytes: number
+      readonly of: MonitoredDisk
+    }
 
 export interface LogStoreHooks {
   readonly report: (event: LogEvent) => void
@@ -97,7 +102,7 @@ export interface LogIo {
 }
 
 /** A replica that the journal or the checkpoint table records. */
-export interface FoundCopy extends CopyFacts {
+export interface FoundReplica extends ReplicaFacts {
   readonly id: SegmentId
   readonly base: Offset
 }
@@ -137,17 +142,17 @@ export class LogStore {
   readonly settings: LogStoreSettings
   readonly hooks: LogStoreHooks
   readonly cache: LogCache
-  readonly room: DiskRoom
-  readonly descriptors: Descriptors
+  readonly room: DiskFullTracker
+  readonly descriptors: FileDescriptorCache
   readonly readBuffers: BufferPool
-  readonly checked: CheckedStretches
+  readonly checked: VerifiedRanges
   readonly readAhead: ReadAhead | null
   readonly files: JournalFiles
   readonly flusher: Flusher
-  readonly straight: StraightRuns
+  readonly straight: JournalBypass
   readonly raft: FoundRaft[] = []
   /** Dropped replicas whose files are not deleted yet. */
-  readonly dropped = new Set<DropNote>()
+  readonly dropped = new Set<DropJournalEntry>()
   /** What was appended since the start. */
   readonly appended = { records: 0, bytes: 0 }
   /** Counts reads served from memory (hits) and from segment files (misses). */
@@ -160,8 +165,8 @@ export class LogStore {
   #isJournalGone = false
   /** True if Raft entries may be among the lost ones, and no later Raft entry exists that would reveal the gap. */
   raftMayBeDamaged = false
-  readonly #forwarding: Forwarding
-  readonly roomWatch: RoomWatch
+  readonly #forwarding: JournalForwarding
+  readonly roomWatch: DiskSpaceMonitor
   readonly #partitions = new Set<PartitionLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #replayCache: ReplayCache
@@ -175,12 +180,12 @@ export class LogStore {
     this.io = io
     this.settings = settings
     this.hooks = hooks
-    this.room = new DiskRoom(full => this.#roomChanged(full))
+    this.room = new DiskFullTracker(full => this.#roomChanged(full))
     this.cache = new LogCache(settings.cacheBytes, settings.wipesMemory)
-    this.descriptors = new Descriptors(io.disk, settings.openFilesMax)
+    this.descriptors = new FileDescriptorCache(io.disk, settings.openFilesMax)
     this.readBuffers = new BufferPool(Math.min(idleReadBytesMax, settings.cacheBytes / 16), settings.wipesMemory)
     this.#replayCache = new ReplayCache(Math.min(replayCacheBytesMax, settings.cacheBytes / 8))
-    this.checked = new CheckedStretches(settings.lentBytesMin)
+    this.checked = new VerifiedRanges(settings.lentBytesMin)
     this.readAhead = settings.readAhead === undefined ? null : new ReadAhead(settings.readAhead, this, io.clock)
     this.files = new JournalFiles({
       ...io,
@@ -192,7 +197,7 @@ export class LogStore {
       onFailure: error => this.#fail(error),
       room: this.room,
     })
-    this.roomWatch = new RoomWatch({
+    this.roomWatch = new DiskSpaceMonitor({
       ...io,
       journalFileBytes: settings.journal.fileBytes,
       onLittle: ({ freeBytes, totalBytes }, of) => hooks.report({ event: 'little room', freeBytes, totalBytes, of }),
@@ -213,7 +218,7 @@ export class LogStore {
       onFailure: error => this.#fail(error),
       onBlocked: error => this.#blocked(error),
     })
-    this.#forwarding = new Forwarding({
+    this.#forwarding = new JournalForwarding({
       files: this.files,
       partitions: this.#partitions,
       dropped: this.dropped,
@@ -224,7 +229,7 @@ export class LogStore {
       surplus: more => (this.#isRecovered ? this.#journalSurplus(this.files.freeable(), more) : 0),
       onDone: () => this.flusher.kick(),
     })
-    this.straight = new StraightRuns(settings.straight ?? null, {
+    this.straight = new JournalBypass(settings.straight ?? null, {
       isShort: () => this.flusher.blocked || this.journal.stalled || this.room.isRefused('segments'),
       toJournal: entry => this.journal.append(entry),
       onProgress: () => this.#progressed(),
@@ -275,8 +280,8 @@ export class LogStore {
   }
 
   /** The replicas without a seal file that recovery found on disk and that no partition has taken yet. */
-  foundCopies(): FoundCopy[] {
-    const copies: FoundCopy[] = []
+  foundCopies(): FoundReplica[] {
+    const copies: FoundReplica[] = []
     for (const [id, { facts, base }] of this.#found) if (facts !== null) copies.push({ ...facts, id, base })
     return copies
   }
@@ -285,7 +290,7 @@ export class LogStore {
   takeFound(id: SegmentId): FoundSegment {
     const found = this.#found.get(id) ?? newFound()
     this.#found.delete(id)
-    settleRepeats(found)
+    deduplicateBatches(found)
     return found
   }
 
@@ -533,7 +538,7 @@ export class LogStore {
   }
 
   #foundCopy(header: EntryHeader, body: Buffer): void {
-    const row = decodeSound(copyEntry, body, 'a journal entry that describes a replica')
+    const row = decodeOrThrowCorrupt(copyEntry, body, 'a journal entry that describes a replica')
     this.#foundOf(header.segmentId as SegmentId, found => {
       found.damageSeen = this.damage
       found.base = header.base as Offset
@@ -553,7 +558,7 @@ export class LogStore {
   }
 
   #foundDrop({ segmentId, base }: EntryHeader, body: Buffer, file: JournalFile): void {
-    const { topicId, partition } = decodeSound(dropEntry, body, 'a journal entry that drops a replica')
+    const { topicId, partition } = decodeOrThrowCorrupt(dropEntry, body, 'a journal entry that drops a replica')
     const id = segmentId as SegmentId
     this.discardFound(id)
     file.pins++
@@ -564,7 +569,7 @@ export class LogStore {
 
   /** `isNews` is true if the entry was written after the checkpoint table. */
   #foundCheckpoint(header: EntryHeader, body: Buffer, isNews: boolean): void {
-    const entry = decodeSound(checkpointEntry, body, 'a checkpoint entry of the journal')
+    const entry = decodeOrThrowCorrupt(checkpointEntry, body, 'a checkpoint entry of the journal')
     this.#foundOf(header.segmentId as SegmentId, found => {
       found.damageSeen = this.damage
       // A checkpoint means that the new replica has a file, which was created only after the dropped replica's files
@@ -633,7 +638,7 @@ export class LogStore {
       durableThrough: this.journal.durableThrough,
       boot: this.hooks.boot?.() ?? 0,
       segments: [...this.#partitions].flatMap(log => checkpointRows(log)),
-      copies: this.statesCopies ? [...this.#partitions].flatMap(log => copyRows(log)) : [],
+      copies: this.statesCopies ? [...this.#partitions].flatMap(log => replicaRows(log)) : [],
     })
   }
 

@@ -8,7 +8,7 @@ import { batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { endOf } from './read.ts'
 import { ReadWindow } from './read-window.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
 
 const windowBytes = 64 * 1024
@@ -20,7 +20,7 @@ const pointBytes = 16 * 1024
  * Returns an index point such that no earlier batch has a timestamp of `timestampMs` or later. The caller must keep the
  * replica's files from being deleted.
  */
-export async function pointNearTime(log: PartitionLog, copy: SegmentCopy, timestampMs: number): Promise<IndexPoint> {
+export async function pointNearTime(log: PartitionLog, copy: SegmentReplica, timestampMs: number): Promise<IndexPoint> {
   const start = await copy.pointBeforeTime(timestampMs)
   const point = await walkGap(log, copy, start, timestampMs)
   // A reader that goes backward from this point also needs points in the preceding gap.
@@ -33,7 +33,7 @@ export async function pointNearTime(log: PartitionLog, copy: SegmentCopy, timest
 /**
  * Scans from `start` to the first batch that reaches `timestampMs`, or to the last batch before the next index point.
  */
-async function walkGap(log: PartitionLog, copy: SegmentCopy, start: IndexPoint, timestampMs: number) {
+async function walkGap(log: PartitionLog, copy: SegmentReplica, start: IndexPoint, timestampMs: number) {
   let point = start
   const end = Math.min(copy.index?.behind(point.position)?.position ?? copy.bytes, copy.progress.flushedBytes)
   if (copy.index === null || end - point.position <= windowBytes) return point

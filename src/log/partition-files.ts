@@ -8,16 +8,16 @@ import { systemCode } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
 import { joinNeighbours, ropeFrom, sliceRope } from '../base/rope.ts'
 import type { Disk } from '../io/disk.ts'
-import { type BackgroundPace, pieceBytes } from './background-pace.ts'
+import { type BackgroundWriteThrottle, pieceBytes } from './background-pace.ts'
 import type { CachedBatch } from './batches-in-memory.ts'
 import { fromAborted } from './checkpoint.ts'
-import type { Descriptors } from './descriptors.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
 import { lend } from './log-cache.ts'
 import type { LogStore } from './log-store.ts'
 import { cacheFolder, isSegmentFile, topicsFolder } from './paths.ts'
 import { walkFile } from './read.ts'
 import { writeSealFile } from './seal-file.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 
@@ -45,7 +45,7 @@ export class PartitionFiles {
    * Appends a run of batches to the replica's file and syncs it. With `pace`, a long run is written in pieces with a
    * pause after each.
    */
-  async write(copy: SegmentCopy, run: readonly CachedBatch[], pace: BackgroundPace | null): Promise<void> {
+  async write(copy: SegmentReplica, run: readonly CachedBatch[], pace: BackgroundWriteThrottle | null): Promise<void> {
     const [first] = run
     if (first === undefined) return
     await this.#make(copy)
@@ -71,7 +71,7 @@ export class PartitionFiles {
     }
   }
 
-  async seal(copy: SegmentCopy): Promise<void> {
+  async seal(copy: SegmentReplica): Promise<void> {
     const { progress, index, end, producers, facts } = copy
     invariant(index !== null && end !== null, 'a copy is sealed once')
     await this.#make(copy)
@@ -99,7 +99,7 @@ export class PartitionFiles {
    * Truncates leftover bytes after the last batch, because other readers, such as Kafka's tools, read the file to its
    * end.
    */
-  async #cutRest(copy: SegmentCopy): Promise<void> {
+  async #cutRest(copy: SegmentReplica): Promise<void> {
     await this.#store.descriptors.use(copy.logPath, 'create', async file => {
       await file.truncate(copy.progress.flushedBytes)
       await syncFile(file, copy.logPath)
@@ -108,7 +108,7 @@ export class PartitionFiles {
   }
 
   /** Scans the parts of the file that an earlier process wrote, so that the seal file gets a dense index. */
-  async #fillIndex(copy: SegmentCopy): Promise<void> {
+  async #fillIndex(copy: SegmentReplica): Promise<void> {
     const interval = Math.max(this.#indexIntervalBytes(), 1)
     for (const gap of copy.index?.gaps(Math.max(sparseGapBytes, interval), copy.progress.flushedBytes) ?? []) {
       const points: IndexPoint[] = []
@@ -132,7 +132,7 @@ export class PartitionFiles {
   }
 
   /** Removes the replicas' files. May be called again after a disk error, and succeeds if the files do not exist. */
-  remove(copies: readonly SegmentCopy[]): Promise<void> {
+  remove(copies: readonly SegmentReplica[]): Promise<void> {
     return this.beforeCopies(
       copies.map(({ logPath }) => logPath),
       this.#remove(copies),
@@ -152,7 +152,7 @@ export class PartitionFiles {
     return work
   }
 
-  async #remove(copies: readonly SegmentCopy[]): Promise<void> {
+  async #remove(copies: readonly SegmentReplica[]): Promise<void> {
     const { io, descriptors } = this.#store
     const [logs, seals] = [copies.map(({ logPath }) => logPath), copies.map(({ sealPath }) => sealPath)]
     const folder = copies.every(copy => copy.isCache) ? cacheFolder : this.#folder
@@ -160,7 +160,7 @@ export class PartitionFiles {
   }
 
   /** Creates the replica's file, and makes its name durable before anything relies on its contents. */
-  async #make(copy: SegmentCopy): Promise<void> {
+  async #make(copy: SegmentReplica): Promise<void> {
     if (copy.hasFile) return
     await this.#busy.get(copy.logPath)
     const { disk } = this.#store.io
@@ -181,7 +181,7 @@ export class PartitionFiles {
  * that has neither a seal file nor a record.
  */
 export async function removeSegmentFiles(
-  { disk, descriptors }: { readonly disk: Disk; readonly descriptors: Descriptors },
+  { disk, descriptors }: { readonly disk: Disk; readonly descriptors: FileDescriptorCache },
   folder: string,
   logs: readonly string[],
   seals: readonly string[],

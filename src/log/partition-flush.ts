@@ -5,22 +5,22 @@
  */
 import type { Offset } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
-import type { BackgroundPace } from './background-pace.ts'
+import type { BackgroundWriteThrottle } from './background-pace.ts'
 import type { CachedBatch } from './batches-in-memory.ts'
-import { CheckpointNote } from './checkpoint-note.ts'
+import { CheckpointJournalEntry } from './checkpoint-note.ts'
 import type { JournalRun } from './forwarding.ts'
 import type { JournalEntry } from './journal.ts'
 import type { JournalFile } from './journal-files.ts'
 import { lend } from './log-cache.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { noteBatch, type ProducerTable } from './producers.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 
 export class PartitionFlush {
   readonly #log: PartitionLog
   /** The replica whose file the flusher is writing. */
-  #flushing: SegmentCopy | null = null
+  #flushing: SegmentReplica | null = null
 
   constructor(log: PartitionLog) {
     this.#log = log
@@ -36,7 +36,7 @@ export class PartitionFlush {
   get unflushedBytes(): number {
     let bytes = 0
     for (let i = this.#log.firstUndone(); i < this.#log.copies.length; i++) {
-      const copy = this.#log.copies[i] as SegmentCopy
+      const copy = this.#log.copies[i] as SegmentReplica
       if (copy.isUnflushed) bytes += copy.unflushedBytes
     }
     return bytes
@@ -45,7 +45,7 @@ export class PartitionFlush {
   /** Whether a sealed replica is waiting for its last batches to be flushed and its seal file to be written. */
   get awaitsSeal(): boolean {
     for (let i = this.#log.firstUndone(); i < this.#log.copies.length; i++) {
-      const copy = this.#log.copies[i] as SegmentCopy
+      const copy = this.#log.copies[i] as SegmentReplica
       if (copy.end !== null && copy.isUnflushed) return true
     }
     return false
@@ -86,7 +86,7 @@ export class PartitionFlush {
    * anything to do, and rejects with the disk's error. A single batch may exceed `bytesMax`; with `pace`, it is written
    * in pieces too.
    */
-  async flushNext(bytesMax: number, pace: BackgroundPace | null = null): Promise<boolean> {
+  async flushNext(bytesMax: number, pace: BackgroundWriteThrottle | null = null): Promise<boolean> {
     const copy = this.#nextToFlush()
     if (copy === null || this.#log.store.straight.has(copy)) return false
     this.#flushing = copy
@@ -112,7 +112,7 @@ export class PartitionFlush {
    * Whether batches may bypass the journal and go directly to this replica's file. The flusher must not be writing the
    * file, and no bytes that are still needed may be overwritten.
    */
-  mayGoStraight(copy: SegmentCopy): boolean {
+  mayGoStraight(copy: SegmentReplica): boolean {
     if (this.#flushing === copy || copy.end !== null) return false
     // Truncated batches are still valid until the truncation is durable in the journal. Also, a checkpoint would
     // overtake entries about this replica that are still queued.
@@ -128,7 +128,7 @@ export class PartitionFlush {
    * Writes batches that bypass the journal to the replica's file, after any earlier batches that the file lacks. They
    * are durable once the journal has a checkpoint with the file's new end.
    */
-  async writeStraight(copy: SegmentCopy, batches: readonly CachedBatch[]): Promise<void> {
+  async writeStraight(copy: SegmentReplica, batches: readonly CachedBatch[]): Promise<void> {
     const end = batches.at(-1)?.end ?? copy.base
     await copy.holding(async () => {
       if (!copy.hasFile && this.#log.hasDroppedFiles) await this.#log.removeFormer(copy)
@@ -154,13 +154,13 @@ export class PartitionFlush {
    * Records that the file has the run, which may still be truncated. The part that is committed by now counts as
    * flushed and may be evicted.
    */
-  #noteHeld(copy: SegmentCopy, run: readonly CachedBatch[], durable: () => void): void {
+  #noteHeld(copy: SegmentReplica, run: readonly CachedBatch[], durable: () => void): void {
     copy.batches.noteHeld(run.findLast(batch => !batch.isCut)?.end ?? copy.base)
     this.#noteRun(copy, this.#certainRun(copy), durable)
   }
 
   /** The unflushed batches that the file already has and that are committed by now. */
-  #certainRun(copy: SegmentCopy): CachedBatch[] {
+  #certainRun(copy: SegmentReplica): CachedBatch[] {
     return copy.nextRun(Number.POSITIVE_INFINITY, Math.min(copy.held.end, this.#committedEnd(copy)) as Offset)
   }
 
@@ -169,7 +169,7 @@ export class PartitionFlush {
    * because older releases expect all such batches there. It is skipped if later batches are already in the journal: an
    * older release would then consider the rewritten ones lost, and fetch the replica from other nodes.
    */
-  giveHeld(only: SegmentCopy | null = null): void {
+  giveHeld(only: SegmentReplica | null = null): void {
     for (const copy of only === null ? this.#log.unflushed() : [only]) {
       if (copy.isDropped || copy.held.end === copy.progress.flushedEnd) continue
       this.#noteRun(copy, this.#certainRun(copy))
@@ -182,7 +182,7 @@ export class PartitionFlush {
    * The first replica that has committed batches to flush or a seal file to write. Other replicas may have to wait
    * until their committed end is known.
    */
-  #nextToFlush(): SegmentCopy | null {
+  #nextToFlush(): SegmentReplica | null {
     for (const copy of this.#log.unflushed()) {
       const mayEnd = copy.end !== null && copy.cutsUnderWay === 0
       if (mayEnd || copy.nextRun(1, this.#committedEnd(copy)).length > 0) return copy
@@ -194,12 +194,16 @@ export class PartitionFlush {
    * While the chain core has not reported the committed end, assume that a standalone broker had committed everything
    * durable, and a cluster node nothing.
    */
-  #committedEnd(copy: SegmentCopy): Offset {
+  #committedEnd(copy: SegmentReplica): Offset {
     const known = this.#log.options.committedEnd(copy)
     return known ?? (copy.facts.isOnDisk ? copy.base : copy.durableEnd)
   }
 
-  async #flushRun(copy: SegmentCopy, run: readonly CachedBatch[], pace: BackgroundPace | null): Promise<void> {
+  async #flushRun(
+    copy: SegmentReplica,
+    run: readonly CachedBatch[],
+    pace: BackgroundWriteThrottle | null,
+  ): Promise<void> {
     await this.#log.files.write(copy, copy.batches.lackingOf(run), pace)
     if (!copy.isDropped) this.#noteRun(copy, run)
   }
@@ -208,7 +212,7 @@ export class PartitionFlush {
    * Records that the file has a run that is final. The last `waiting` batches of the run become durable only with the
    * checkpoint entry.
    */
-  #noteRun(copy: SegmentCopy, run: readonly CachedBatch[], durable = nothing, waiting = 0): void {
+  #noteRun(copy: SegmentReplica, run: readonly CachedBatch[], durable = nothing, waiting = 0): void {
     copy.noteFlushed(run)
     const { touched, aborted } = this.#noteProducers(copy, run)
     for (const batch of run.slice(0, run.length - waiting)) {
@@ -216,14 +220,14 @@ export class PartitionFlush {
       this.#log.store.cache.flushed(batch)
     }
     if (copy.isCache) copy.vouchedBytes = copy.progress.flushedBytes
-    else this.#log.store.journal.append(new CheckpointNote(copy, touched, { aborted, durable }))
+    else this.#log.store.journal.append(new CheckpointJournalEntry(copy, touched, { aborted, durable }))
   }
 
   /**
    * Applies a flushed run to the replica's producer state. Returns the producers that it changed and the transactions
    * that it aborted.
    */
-  #noteProducers(copy: SegmentCopy, run: readonly CachedBatch[]) {
+  #noteProducers(copy: SegmentReplica, run: readonly CachedBatch[]) {
     const touched: ProducerTable = new Map()
     const inTransactions = new Set<number>()
     const aborted: AbortedRange[] = []

@@ -6,7 +6,7 @@ import { countHeld } from '../base/testing/garbage.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
-import { BackgroundPace, pieceBytes } from './background-pace.ts'
+import { BackgroundWriteThrottle, pieceBytes } from './background-pace.ts'
 import { batchesSince } from './batch-lookup.ts'
 import { removePartitionFolder } from './partition-files.ts'
 import { Gate, rest, turn, until } from './testing/journal.ts'
@@ -65,7 +65,7 @@ describe('an append', () => {
     )
     const draft = testBatch({ fill: 2.5 * pieceBytes })
     await t.acknowledged(draft)
-    const flushing = t.log.flush.flushNext(pieceBytes, new BackgroundPace(clock))
+    const flushing = t.log.flush.flushNext(pieceBytes, new BackgroundWriteThrottle(clock))
     for (const count of [1, 2, 3]) {
       await until(() => syncs.length === count)
       await rest()

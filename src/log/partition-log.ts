@@ -11,18 +11,25 @@ import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { transactionPart } from '../wire/control-batch.ts'
 import type { BatchOwner, CachedBatch } from './batches-in-memory.ts'
-import { CheckpointNote } from './checkpoint-note.ts'
-import { copyNow, type FileNow } from './files-now.ts'
+import { CheckpointJournalEntry } from './checkpoint-note.ts'
+import { type FileNow, replicaFilesNow } from './files-now.ts'
 import type { LogStore } from './log-store.ts'
 import { PartitionFiles } from './partition-files.ts'
 import { PartitionFlush } from './partition-flush.ts'
 import { cacheFolder, folderOfPartition, segmentPath } from './paths.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
-import { type Border, type FileRead, readFile, readSegment, type SegmentRead, type SegmentReadRequest } from './read.ts'
+import {
+  type BatchBoundary,
+  type FileRead,
+  readFile,
+  readSegment,
+  type SegmentRead,
+  type SegmentReadRequest,
+} from './read.ts'
 import { recoverPartition } from './recovery.ts'
-import { type CopyRecord, SegmentCopy } from './segment-copy.ts'
+import { type ReplicaRecord, SegmentReplica } from './segment-copy.ts'
 import { type SegmentSummary, segmentSummary, summaryOfFile } from './segment-summary.ts'
-import type { WriteOrder } from './write-order.ts'
+import type { DurableWriteTracker } from './write-order.ts'
 
 export interface PartitionLogOptions {
   readonly store: LogStore
@@ -35,9 +42,9 @@ export interface PartitionLogOptions {
    * The offset below which a replica's batches are committed and may be flushed to its file. Null if not known yet, as
    * during startup.
    */
-  readonly committedEnd: (copy: SegmentCopy) => Offset | null
+  readonly committedEnd: (copy: SegmentReplica) => Offset | null
   /** Is notified when the core's writes are durable. */
-  readonly writes: WriteOrder
+  readonly writes: DurableWriteTracker
 }
 
 export interface ReadRequest {
@@ -64,15 +71,15 @@ export class PartitionLog implements BatchOwner {
   readonly flush = new PartitionFlush(this)
   #madeFiles: PartitionFiles | null = null
   /** Sorted by base offset. Any replica may be open, and some of the partition's segments may be missing. */
-  #copies: SegmentCopy[]
+  #copies: SegmentReplica[]
   /** This many leading replicas have their seal files. Later ones may have theirs too. */
   #doneCount = 0
   /** Dropped replicas whose files may still exist, each with its removal if one is in progress. */
-  readonly #leaving = new Map<SegmentCopy, Promise<void> | null>()
+  readonly #leaving = new Map<SegmentReplica, Promise<void> | null>()
   #logStartOffset: Offset
   #highWatermark: Offset
 
-  private constructor(options: PartitionLogOptions, copies: SegmentCopy[] = [], logStartOffset = 0 as Offset) {
+  private constructor(options: PartitionLogOptions, copies: SegmentReplica[] = [], logStartOffset = 0 as Offset) {
     this.store = options.store
     this.topicId = options.topicId
     this.index = options.index
@@ -89,7 +96,7 @@ export class PartitionLog implements BatchOwner {
    */
   static async recover(
     options: PartitionLogOptions,
-    records: readonly CopyRecord[],
+    records: readonly ReplicaRecord[],
     logStartOffset: Offset,
     names: ReadonlySet<string>,
   ): Promise<PartitionLog> {
@@ -114,7 +121,7 @@ export class PartitionLog implements BatchOwner {
     return this.#madeFiles
   }
 
-  get copies(): readonly SegmentCopy[] {
+  get copies(): readonly SegmentReplica[] {
     return this.#copies
   }
 
@@ -172,7 +179,7 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** Reads whole batches of one replica, all below `limit`. */
-  readCopy(copy: SegmentCopy, request: ReadRequest, limit: Offset): SegmentRead | Promise<SegmentRead> {
+  readCopy(copy: SegmentReplica, request: ReadRequest, limit: Offset): SegmentRead | Promise<SegmentRead> {
     const read = readSegment(copy, this.store, { ...request, limit })
     if (!(read instanceof Promise)) return read
     copy.beginRead()
@@ -184,10 +191,10 @@ export class PartitionLog implements BatchOwner {
    * `border` is as in `readFile`.
    */
   async readFileOf(
-    copy: SegmentCopy,
+    copy: SegmentReplica,
     request: SegmentReadRequest,
     buffers: BufferPool,
-    border: Border | null,
+    border: BatchBoundary | null,
   ): Promise<FileRead> {
     copy.beginRead()
     try {
@@ -201,19 +208,19 @@ export class PartitionLog implements BatchOwner {
    * The last replica whose base offset is at or below `offset`, or else the first. It contains the offset if any
    * replica does.
    */
-  copyAt(offset: Offset): SegmentCopy | null {
+  copyAt(offset: Offset): SegmentReplica | null {
     let low = 0
     let high = this.#copies.length
     while (high - low > 1) {
       const middle = (low + high) >>> 1
-      if ((this.#copies[middle] as SegmentCopy).base <= offset) low = middle
+      if ((this.#copies[middle] as SegmentReplica).base <= offset) low = middle
       else high = middle
     }
     return this.#copies[low] ?? null
   }
 
-  newCopy(record: CopyRecord, producers: ProducerTable | null): SegmentCopy {
-    return new SegmentCopy({
+  newCopy(record: ReplicaRecord, producers: ProducerTable | null): SegmentReplica {
+    return new SegmentReplica({
       record,
       path: segmentPath(record.isCache === true ? cacheFolder : this.folder, record),
       descriptors: this.store.descriptors,
@@ -226,14 +233,14 @@ export class PartitionLog implements BatchOwner {
    * Adds a replica. Two may share a base offset if one was empty and was replaced. A rebuilt replica replaces the old
    * one with the same id.
    */
-  insert(copy: SegmentCopy): void {
+  insert(copy: SegmentReplica): void {
     const at = this.#copies.findLastIndex(({ base, id }) => base < copy.base || (base === copy.base && id < copy.id))
     this.#copies.splice(at + 1, this.#copies[at + 1]?.id === copy.id ? 1 : 0, copy)
     this.#doneCount = Math.min(this.#doneCount, at + 1)
   }
 
   /** Removes a dropped replica from the log. Only its files remain. */
-  forgetCopy(copy: SegmentCopy): void {
+  forgetCopy(copy: SegmentReplica): void {
     copy.isDropped = true
     this.#copies = this.#copies.filter(one => one !== copy)
     this.#doneCount = 0
@@ -250,7 +257,7 @@ export class PartitionLog implements BatchOwner {
    * If only the files of the dropped replica `from` hold the producer state, checkpoints that state for the replica
    * that follows it. `durable` may be called synchronously.
    */
-  inheritProducers(from: SegmentCopy, durable: () => void): void {
+  inheritProducers(from: SegmentReplica, durable: () => void): void {
     const heir = this.firstUnflushed()
     const before = heir === null ? undefined : this.#copies[this.#copies.indexOf(heir) - 1]
     if (
@@ -263,14 +270,14 @@ export class PartitionLog implements BatchOwner {
       return
     }
     const producers = [...heir.producers.values()]
-    this.store.journal.append(new CheckpointNote(heir, producers, { allProducers: true, durable }))
+    this.store.journal.append(new CheckpointJournalEntry(heir, producers, { allProducers: true, durable }))
   }
 
   /**
    * Removes a dropped replica's files once no read uses them. May be called again: after a disk error it retries. After
    * a success it does nothing, because a new replica of the segment may own files with the same names.
    */
-  removeCopy(copy: SegmentCopy): Promise<void> {
+  removeCopy(copy: SegmentReplica): Promise<void> {
     const underWay = this.#leaving.get(copy)
     if (underWay !== null) return underWay ?? Promise.resolve()
     const removing = this.#removeFiles(copy)
@@ -278,7 +285,7 @@ export class PartitionLog implements BatchOwner {
     return removing
   }
 
-  async #removeFiles(copy: SegmentCopy): Promise<void> {
+  async #removeFiles(copy: SegmentReplica): Promise<void> {
     try {
       const unread = copy.untilUnread()
       if (unread !== null) await unread
@@ -294,7 +301,7 @@ export class PartitionLog implements BatchOwner {
    * Removes the files of dropped replicas of the same segment now. They are normally deleted after a delay, but must be
    * gone before the new replica creates its own.
    */
-  async removeFormer({ id }: SegmentCopy): Promise<void> {
+  async removeFormer({ id }: SegmentReplica): Promise<void> {
     for (const former of [...this.#leaving.keys()]) if (former.id === id) await this.removeCopy(former)
   }
 
@@ -304,7 +311,7 @@ export class PartitionLog implements BatchOwner {
 
   /** Includes dropped replicas, because their files count until the journal has the drop entry. */
   filesNow(): FileNow[] {
-    return [...this.#copies, ...this.#leaving.keys()].filter(copy => !copy.isCache).flatMap(copyNow)
+    return [...this.#copies, ...this.#leaving.keys()].filter(copy => !copy.isCache).flatMap(replicaFilesNow)
   }
 
   /** Whether nothing of the partition is on this disk, except perhaps its folder. */
@@ -316,7 +323,7 @@ export class PartitionLog implements BatchOwner {
   advanceTo(highWatermark: Offset): void {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark) as Offset
     for (let i = this.#copies.length - 1; i >= 0; i--) {
-      const copy = this.#copies[i] as SegmentCopy
+      const copy = this.#copies[i] as SegmentReplica
       copy.noteReadableTo(this.#highWatermark)
       if (copy.base < this.#highWatermark && copy.durableEnd === copy.nextOffset) break
     }
@@ -324,7 +331,7 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** Summarizes a replica up to offset `end`. Returns null if it cannot be read. */
-  async summaryOf(copy: SegmentCopy, end: Offset): Promise<SegmentSummary | null> {
+  async summaryOf(copy: SegmentReplica, end: Offset): Promise<SegmentSummary | null> {
     return copy.holding(async () => {
       if (copy.isFlushed) await copy.seal()
       return segmentSummary(copy, end) ?? summaryOfFile(copy, this.store.descriptors, end)
@@ -341,7 +348,7 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** The producer state after the replica's batches up to `to`. Null if the state at the segment's base is unknown. */
-  producersOf(copy: SegmentCopy, to = copy.nextOffset): readonly ProducerState[] | null {
+  producersOf(copy: SegmentReplica, to = copy.nextOffset): readonly ProducerState[] | null {
     if (copy.producers === null) return null
     const producers = tableOf(copy.producers.values())
     const nowMs = this.store.io.clock.nowMs()
@@ -352,18 +359,20 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** Checkpoints the state that recovery determined for a replica. */
-  async saveProgress(copy: SegmentCopy): Promise<void> {
+  async saveProgress(copy: SegmentReplica): Promise<void> {
     const producers = [...(copy.producers?.values() ?? [])]
-    await new Promise<void>(durable => this.store.journal.append(new CheckpointNote(copy, producers, { durable })))
+    await new Promise<void>(durable =>
+      this.store.journal.append(new CheckpointJournalEntry(copy, producers, { durable })),
+    )
   }
 
   /**
    * Yields the replicas that have no seal file yet. Replicas complete in any order, so an incomplete one may precede
    * complete ones.
    */
-  *unflushed(): IterableIterator<SegmentCopy> {
+  *unflushed(): IterableIterator<SegmentReplica> {
     for (let i = this.firstUndone(); i < this.#copies.length; i++) {
-      const copy = this.#copies[i] as SegmentCopy
+      const copy = this.#copies[i] as SegmentReplica
       if (copy.isUnflushed) yield copy
     }
   }
@@ -375,7 +384,7 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** The first replica after the last one that has a seal file. */
-  firstUnflushed(): SegmentCopy | null {
+  firstUnflushed(): SegmentReplica | null {
     const from = this.#copies.findLastIndex(copy => copy.isFlushed) + 1
     return this.#copies.find((copy, i) => i >= from && !copy.isDropped) ?? null
   }

@@ -5,7 +5,7 @@ import { flattenRope } from '../base/rope.ts'
 import type { ManualClock } from '../sim/testing/clock.ts'
 import type { Fault, Operation } from '../sim/testing/disk.ts'
 import { keepMs } from './read-ahead.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import { Gate, rest, until } from './testing/journal.ts'
 import { storedAt, type TestBatch, TestPartition, testBatch } from './testing/log.ts'
 
@@ -32,7 +32,7 @@ async function onDisk(bytesMax = 8 * windowBytes) {
   const t = await TestPartition.open(restarted.disk.kill({ fault, schedule: gate.schedule }), restarted.chain, {
     settings,
   })
-  const copy = t.log.copies[0] as SegmentCopy
+  const copy = t.log.copies[0] as SegmentReplica
   const read = async (from: number, { limit = drafts.length, batches = 2 } = {}) => {
     const request = { from: from as Offset, bytesMax: batches * batchBytes, minOne: true }
     const { error, records, release } = await t.log.readCopy(copy, request, limit as Offset)

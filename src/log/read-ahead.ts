@@ -12,15 +12,15 @@
 import type { Offset } from '../base/ids.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import {
-  type Border,
-  type ReadParts,
+  type BatchBoundary,
+  type ReadDeps,
   readChecked,
   readFile,
   type SegmentRead,
   type SegmentReadRequest,
   windowBytesFor,
 } from './read.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 export interface ReadAheadSettings {
   /** Shorter reads are left to the kernel's own read-ahead. */
@@ -34,8 +34,8 @@ export const bookmarksMax = 1024
 const atOnceMax = 2
 
 interface Bookmark {
-  readonly copy: SegmentCopy
-  readonly border: Border
+  readonly copy: SegmentReplica
+  readonly border: BatchBoundary
   /** The request of the read that ended at this bookmark. */
   readonly request: SegmentReadRequest
   /** Null until the read-ahead has started. Resolves to null if it failed. */
@@ -45,14 +45,14 @@ interface Bookmark {
 
 interface Read extends SegmentRead {
   /** The batch boundary after the records; null if there are none. */
-  readonly end: Border | null
+  readonly end: BatchBoundary | null
 }
 
 export class ReadAhead {
   /** How many reads found their records already read ahead or in flight. */
   hits = 0
   readonly #settings: ReadAheadSettings
-  readonly #parts: ReadParts
+  readonly #parts: ReadDeps
   readonly #clock: Clock
   readonly #bookmarks = new Map<string, Bookmark>()
   /**
@@ -65,14 +65,14 @@ export class ReadAhead {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(settings: ReadAheadSettings, parts: ReadParts, clock: Clock) {
+  constructor(settings: ReadAheadSettings, parts: ReadDeps, clock: Clock) {
     this.#settings = settings
     this.#parts = parts
     this.#clock = clock
   }
 
   /** Like `readFile`, with read-ahead. */
-  async read(copy: SegmentCopy, request: SegmentReadRequest): Promise<SegmentRead> {
+  async read(copy: SegmentReplica, request: SegmentReadRequest): Promise<SegmentRead> {
     if (request.bytesMax < this.#settings.readBytesMin) return readFile(copy, this.#parts, request)
     const bookmark = this.#take(copy, request)
     const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(copy, request, bookmark))
@@ -89,7 +89,7 @@ export class ReadAhead {
   }
 
   /** Removes and returns the bookmark at which the request continues an earlier read. Returns null if there is none. */
-  #take(copy: SegmentCopy, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
+  #take(copy: SegmentReplica, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
     const key = keyOf(copy, from)
     const bookmark = this.#bookmarks.get(key)
     if (bookmark?.copy !== copy || bookmark.request.bytesMax !== bytesMax) return null
@@ -112,13 +112,13 @@ export class ReadAhead {
     return null
   }
 
-  async #readNow(copy: SegmentCopy, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
-    const borders: Border[] = []
+  async #readNow(copy: SegmentReplica, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
+    const borders: BatchBoundary[] = []
     const read = await readFile(copy, this.#parts, request, bookmark?.border, borders)
     return { ...read, end: borders.at(-1) ?? null }
   }
 
-  #leave(copy: SegmentCopy, border: Border, request: SegmentReadRequest, isSequential: boolean): void {
+  #leave(copy: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isSequential: boolean): void {
     const key = keyOf(copy, border.offset)
     const hasMore = border.offset < Math.min(request.limit, copy.cachedFrom) && copy.holes.length === 0
     if (!hasMore || this.#isClosed || this.#bookmarks.has(key) || this.#bookmarks.size >= bookmarksMax) return
@@ -146,7 +146,7 @@ export class ReadAhead {
   async #readAhead({ copy, border, request }: Bookmark): Promise<Read | null> {
     const bytesMax = Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     const next = { from: border.offset, limit: request.limit, bytesMax, minOne: false }
-    const borders: Border[] = []
+    const borders: BatchBoundary[] = []
     this.#underWay++
     const read = await readChecked(copy, this.#parts, next, border, borders).catch(() => null)
     this.#underWay--
@@ -180,7 +180,7 @@ export class ReadAhead {
   }
 }
 
-const keyOf = (copy: SegmentCopy, offset: Offset) => `${copy.logPath}@${offset}`
+const keyOf = (copy: SegmentReplica, offset: Offset) => `${copy.logPath}@${offset}`
 
 /** The pool's buffers have sizes that are powers of two. */
 const memoryOf = ({ request }: Bookmark) => 2 ** Math.ceil(Math.log2(windowBytesFor(request.bytesMax)))

@@ -10,12 +10,12 @@ import type { Offset, Position } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
 import { type BatchHeader, batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { RecordsInFile } from '../wire/records-in-file.ts'
-import type { CheckedStretches } from './checked-stretches.ts'
-import type { Descriptors } from './descriptors.ts'
+import type { VerifiedRanges } from './checked-stretches.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
 import { lend, type Slab } from './log-cache.ts'
 import type { ReadAhead } from './read-ahead.ts'
 import { ReadWindow } from './read-window.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 export interface SegmentRead {
   /** CORRUPT_MESSAGE means that the batch at `from` is lost or fails its checksum. */
@@ -41,10 +41,10 @@ export interface SegmentReadRequest {
 }
 
 /** What a read needs besides the replica. */
-export interface ReadParts {
-  readonly descriptors: Descriptors
+export interface ReadDeps {
+  readonly descriptors: FileDescriptorCache
   readonly readBuffers: BufferPool
-  readonly checked?: CheckedStretches
+  readonly checked?: VerifiedRanges
   readonly readAhead?: ReadAhead | null
 }
 
@@ -56,8 +56,8 @@ const windowBytesMax = 4 << 20
 const borderBytes = 64 * 1024
 
 export function readSegment(
-  copy: SegmentCopy,
-  parts: ReadParts,
+  copy: SegmentReplica,
+  parts: ReadDeps,
   request: SegmentReadRequest,
 ): SegmentRead | Promise<SegmentRead> {
   if (request.from >= copy.cachedFrom) return readCached(copy, request)
@@ -71,8 +71,8 @@ export function readSegment(
  * verified.
  */
 async function readUnseen(
-  copy: SegmentCopy,
-  parts: ReadParts & { readonly checked: CheckedStretches },
+  copy: SegmentReplica,
+  parts: ReadDeps & { readonly checked: VerifiedRanges },
   request: SegmentReadRequest,
 ): Promise<SegmentRead> {
   const { checked, descriptors } = parts
@@ -86,13 +86,13 @@ async function readUnseen(
       return { error: 'NONE', records: new RecordsInFile(place), release: () => file.giveBack() }
     }
   }
-  const borders: Border[] = []
+  const borders: BatchBoundary[] = []
   const read = await readFile(copy, parts, request, null, borders)
   checked.note(copy, borders)
   return read
 }
 
-function readCached(copy: SegmentCopy, request: SegmentReadRequest): SegmentRead {
+function readCached(copy: SegmentReplica, request: SegmentReadRequest): SegmentRead {
   const limit = limitBeforeHoles(copy, request)
   if (limit === null) return corrupt
   const chunks: Buffer[] = []
@@ -110,7 +110,7 @@ function readCached(copy: SegmentCopy, request: SegmentReadRequest): SegmentRead
 }
 
 /** A batch boundary in a segment file: the batch at `position` begins with `offset`. */
-export interface Border {
+export interface BatchBoundary {
   readonly offset: Offset
   readonly position: Position
 }
@@ -126,11 +126,11 @@ export interface FileRead extends SegmentRead {
  * last.
  */
 export async function readFile(
-  copy: SegmentCopy,
-  parts: ReadParts,
+  copy: SegmentReplica,
+  parts: ReadDeps,
   request: SegmentReadRequest,
-  border: Border | null = null,
-  borders: Border[] = [],
+  border: BatchBoundary | null = null,
+  borders: BatchBoundary[] = [],
 ): Promise<FileRead> {
   const read = await readChecked(copy, parts, request, border, borders)
   if (read.error === 'NONE') return read
@@ -144,11 +144,11 @@ export const windowBytesFor = (bytesMax: number): number => Math.min(Math.max(by
 
 /** Like `readFile`, but does not notify `onUnreadable` of a corrupt batch. */
 export async function readChecked(
-  copy: SegmentCopy,
-  parts: ReadParts,
+  copy: SegmentReplica,
+  parts: ReadDeps,
   request: SegmentReadRequest,
-  border: Border | null,
-  borders: Border[],
+  border: BatchBoundary | null,
+  borders: BatchBoundary[],
 ): Promise<FileRead> {
   if (limitBeforeHoles(copy, request) === null) return corrupt
   const point = border ?? (await copy.pointAtOffset(request.from))
@@ -171,10 +171,10 @@ export async function readChecked(
   try {
     read = await parts.descriptors.use(copy.logPath, 'read', async file => {
       const window = new ReadWindow(file, end, windowBytes, buffer.bytes, larger)
-      const sound = new Continuity(copy, point.offset)
+      const sound = new BatchContinuityCheck(copy, point.offset)
       const first = await seek(window, point.position, end, sound, header => endOf(header) > request.from)
       if (first === null || first.header.baseOffset > request.from) return corrupt
-      const continuity = new Continuity(copy, first.header.baseOffset)
+      const continuity = new BatchContinuityCheck(copy, first.header.baseOffset)
       return collect(window, first, end, { ...request, limit }, continuity, borders)
     })
   } finally {
@@ -186,11 +186,11 @@ export async function readChecked(
 /** Collects whole, verified batches from `first` on, within one window of the file. */
 async function collect(
   window: ReadWindow,
-  first: Found,
+  first: BatchInFile,
   end: Position,
   request: SegmentReadRequest,
-  sound: Continuity,
-  borders: Border[],
+  sound: BatchContinuityCheck,
+  borders: BatchBoundary[],
 ): Promise<FileRead> {
   // A limit is always a batch boundary, so a batch that seems to cross it has a corrupt header.
   if (endOf(first.header) > request.limit) return corrupt
@@ -212,7 +212,13 @@ async function collect(
  * Returns the length of the prefix of `bytes` that consists of whole batches that match their checksums and end at or
  * below `limit`. `position` is the file position of `bytes`.
  */
-function checkedPrefix(bytes: Buffer, limit: Offset, sound: Continuity, position: Position, borders: Border[]): number {
+function checkedPrefix(
+  bytes: Buffer,
+  limit: Offset,
+  sound: BatchContinuityCheck,
+  position: Position,
+  borders: BatchBoundary[],
+): number {
   let at = 0
   let end: Offset | null = null
   let noted = Number.NEGATIVE_INFINITY
@@ -232,7 +238,7 @@ function checkedPrefix(bytes: Buffer, limit: Offset, sound: Continuity, position
   return at
 }
 
-export interface Found {
+export interface BatchInFile {
   readonly header: BatchHeader
   readonly position: Position
 }
@@ -245,9 +251,9 @@ async function seek(
   window: ReadWindow,
   position: Position,
   end: Position,
-  sound: Continuity,
+  sound: BatchContinuityCheck,
   satisfies: (header: BatchHeader) => boolean,
-): Promise<Found | null> {
+): Promise<BatchInFile | null> {
   let at = position
   while (at + batchHeaderBytes <= end) {
     const bytes = await window.load(at, batchHeaderBytes)
@@ -272,14 +278,14 @@ async function seek(
  * are also verified against their checksums, because the caller skips some based on their headers.
  */
 export async function walkFile(
-  copy: SegmentCopy,
-  descriptors: Descriptors,
+  copy: SegmentReplica,
+  descriptors: FileDescriptorCache,
   range: { readonly from: Position; readonly fromOffset: Offset; readonly to: Position; readonly isChecked?: boolean },
-  visit: (found: Found) => boolean,
+  visit: (found: BatchInFile) => boolean,
 ): Promise<void> {
   await descriptors.use(copy.logPath, 'read', async file => {
     const window = new ReadWindow(file, range.to, windowBytesMax)
-    const sound = new Continuity(copy, range.fromOffset)
+    const sound = new BatchContinuityCheck(copy, range.fromOffset)
     let position = range.from
     for (;;) {
       const found = await seek(window, position, range.to, sound, () => true)
@@ -295,7 +301,11 @@ export async function walkFile(
 }
 
 /** Reads and verifies the whole batch at a position that `walkFile` found. Returns null if it fails its checksum. */
-export async function readBatchAt(copy: SegmentCopy, descriptors: Descriptors, found: Found): Promise<Rope | null> {
+export async function readBatchAt(
+  copy: SegmentReplica,
+  descriptors: FileDescriptorCache,
+  found: BatchInFile,
+): Promise<Rope | null> {
   return descriptors.use(copy.logPath, 'read', async file => {
     const bytes = Buffer.allocUnsafeSlow(found.header.bytes)
     const count = await file.read(bytes, found.position)
@@ -310,11 +320,11 @@ export async function readBatchAt(copy: SegmentCopy, descriptors: Descriptors, f
  * Verifies the header fields that a batch's own checksum does not cover. Offsets must be contiguous, except for
  * recorded holes, and the leader epoch must be the segment's.
  */
-class Continuity {
-  readonly #copy: SegmentCopy
+class BatchContinuityCheck {
+  readonly #copy: SegmentReplica
   #expected: Offset
 
-  constructor(copy: SegmentCopy, expected: Offset) {
+  constructor(copy: SegmentReplica, expected: Offset) {
     this.#copy = copy
     this.#expected = expected
   }
@@ -349,7 +359,7 @@ function isPlausible(header: BatchHeader, bytesLeft: number): boolean {
 }
 
 /** The offset at which a read from `from` must stop: its limit or the next hole. Null if it starts inside a hole. */
-function limitBeforeHoles(copy: SegmentCopy, request: SegmentReadRequest): Offset | null {
+function limitBeforeHoles(copy: SegmentReplica, request: SegmentReadRequest): Offset | null {
   let limit = request.limit
   for (const hole of copy.holes) {
     if (request.from >= hole.from && request.from < hole.to) return null

@@ -15,14 +15,14 @@ import {
   batchUnsummedBytes,
   readBatchHeader,
 } from '../wire/record-batch.ts'
-import { pieceBytes, turnsOf } from './background-pace.ts'
+import { backgroundIoOf, pieceBytes } from './background-pace.ts'
 import { fromAborted } from './checkpoint.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
 import { endOf } from './read.ts'
 import { type SealBody, writeSealFile } from './seal-file.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import { SegmentIndex } from './segment-index.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 import { syncFolder } from './whole-file.ts'
@@ -36,7 +36,7 @@ export interface SealedFacts {
   readonly checksum: number
 }
 
-export interface Rebuilding {
+export interface RebuildOptions {
   readonly segment: SealedFacts
   /**
    * State that the records alone do not provide: the body of a valid seal file of any replica, or else the producer
@@ -58,7 +58,7 @@ const freeBytesMin = 64 << 20
  * Returns false, and changes nothing, if the batches do not match the segment's checksum. The caller must keep the
  * replica's files from being deleted.
  */
-export async function rebuildReplica(log: PartitionLog, copy: SegmentCopy, how: Rebuilding): Promise<boolean> {
+export async function rebuildReplica(log: PartitionLog, copy: SegmentReplica, how: RebuildOptions): Promise<boolean> {
   const { descriptors, io } = log.store
   const { segment, known } = how
   const temporary = `${copy.logPath}.tmp`
@@ -71,15 +71,15 @@ export async function rebuildReplica(log: PartitionLog, copy: SegmentCopy, how: 
   refuseDuringBackup(log, copy)
   await io.disk.makeDirectory(log.folder)
   await syncFolder(io.disk, topicsFolder)
-  const sum = new RunningSum(segment)
-  const draft = new SealDraft(segment, log.options.indexIntervalBytes(), known, io.clock.nowMs())
+  const sum = new SegmentChecksummer(segment)
+  const draft = new SealFileBuilder(segment, log.options.indexIntervalBytes(), known, io.clock.nowMs())
   try {
     await discard()
     while (sum.end < segment.end) {
       const position = sum.bytes
       const own = how.usesOwn ? await readOwn(log, copy, sum) : null
       const piece = sum.take(own ?? (await how.fetch(sum.end)), (header, batch, at) => draft.note(header, batch, at))
-      await turnsOf(log.store).take(() => descriptors.writeSynced(temporary, [piece], position))
+      await backgroundIoOf(log.store).take(() => descriptors.writeSynced(temporary, [piece], position))
       await how.afterPiece(piece.length)
     }
     const checksum = segment.checksum !== 0 || !('seal' in known) ? segment.checksum : known.seal.checksum
@@ -104,13 +104,17 @@ export async function rebuildReplica(log: PartitionLog, copy: SegmentCopy, how: 
 }
 
 /** Throws during a backup, which has recorded the files' sizes; a new seal file may have a different size. */
-function refuseDuringBackup({ store }: PartitionLog, { logPath, sealPath }: SegmentCopy): void {
+function refuseDuringBackup({ store }: PartitionLog, { logPath, sealPath }: SegmentReplica): void {
   if ([logPath, sealPath].some(path => store.io.disk.isKept?.(path) === true))
     throw new TidelogError('OVERLOADED', 'a backup is reading the segment')
 }
 
 /** Returns null if the replica's own file has no valid batch at the next offset. */
-async function readOwn(log: PartitionLog, copy: SegmentCopy, { end, bytes }: RunningSum): Promise<Buffer | null> {
+async function readOwn(
+  log: PartitionLog,
+  copy: SegmentReplica,
+  { end, bytes }: SegmentChecksummer,
+): Promise<Buffer | null> {
   // All replicas have the same bytes at the same positions, so the position is known even right after a corrupt header.
   const border = copy.holes.length === 0 ? { offset: end, position: bytes as Position } : null
   if (border !== null && bytes >= copy.progress.flushedBytes) return null
@@ -120,7 +124,7 @@ async function readOwn(log: PartitionLog, copy: SegmentCopy, { end, bytes }: Run
 /** Reads one piece from a file that may be corrupt or missing. Returns null if there is no valid batch at `from`. */
 export async function readValid(
   log: PartitionLog,
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   from: Offset,
   border: Parameters<PartitionLog['readFileOf']>[3] = null,
 ): Promise<Buffer | null> {
@@ -141,7 +145,7 @@ export async function readValid(
  * Verifies a segment's batches in order from its base offset (checksum, offset and leader epoch), and accumulates the
  * segment's checksum.
  */
-export class RunningSum {
+export class SegmentChecksummer {
   end: Offset
   bytes = 0
   /** The segment checksum, as seal files and the metadata record it. */
@@ -174,10 +178,10 @@ export class RunningSum {
 }
 
 /** Collects the contents of the new seal file. */
-class SealDraft {
+class SealFileBuilder {
   readonly index: SegmentIndex
   readonly #segment: SealedFacts
-  readonly #known: Rebuilding['known']
+  readonly #known: RebuildOptions['known']
   readonly #nowMs: number
   /** Null if an existing seal file supplies the producer state. */
   readonly #producers: ProducerTable | null
@@ -186,7 +190,7 @@ class SealDraft {
   #maxTimestamp = -1
   #maxTimestampBase = -1
 
-  constructor(segment: SealedFacts, indexIntervalBytes: number, known: Rebuilding['known'], nowMs: number) {
+  constructor(segment: SealedFacts, indexIntervalBytes: number, known: RebuildOptions['known'], nowMs: number) {
     this.index = new SegmentIndex(segment.base, indexIntervalBytes)
     this.#segment = segment
     this.#known = known

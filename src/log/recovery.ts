@@ -7,7 +7,7 @@
  */
 
 import { crc32c } from '../base/crc32c.ts'
-import { isPassing } from '../base/errors.ts'
+import { isTransient } from '../base/errors.ts'
 import type { LeaderEpoch, Offset, Position } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { peekRope, type Rope } from '../base/rope.ts'
@@ -22,16 +22,16 @@ import {
 import { areTimesSettled } from '../wire/record-times.ts'
 import { CachedBatch } from './batches-in-memory.ts'
 import type { Held, Progress } from './checkpoint.ts'
-import type { Descriptors } from './descriptors.ts'
-import type { DroppedCopy, FoundBatch, FoundSegment } from './found-segment.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
+import type { DroppedReplica, FoundBatch, FoundSegment } from './found-segment.ts'
 import type { LogStore } from './log-store.ts'
 import type { PartitionLog, PartitionLogOptions } from './partition-log.ts'
 import { folderOfPartition, segmentPath } from './paths.ts'
 import { toProducers } from './producer-table.ts'
 import { mergeProducer, noteBatch, type ProducerState, type ProducerTable, putProducer, tableOf } from './producers.ts'
-import { endOf, type Found, readBatchAt, walkFile } from './read.ts'
+import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
 import { producersAtEndOf } from './replay.ts'
-import { type CopyRecord, SegmentCopy } from './segment-copy.ts'
+import { type ReplicaRecord, SegmentReplica } from './segment-copy.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 
@@ -54,18 +54,18 @@ const emptyFile = {
 }
 
 export interface RecoveredPartition {
-  readonly copies: SegmentCopy[]
+  readonly copies: SegmentReplica[]
   /** Loads the batches that only the journal has into memory. */
   load(log: PartitionLog): Promise<void>
 }
 
 export async function recoverPartition(
   options: PartitionLogOptions,
-  records: readonly CopyRecord[],
+  records: readonly ReplicaRecord[],
   logStartOffset: Offset,
   names: ReadonlySet<string>,
 ): Promise<RecoveredPartition> {
-  return new Recovery(options, records, logStartOffset).run(names)
+  return new PartitionRecovery(options, records, logStartOffset).run(names)
 }
 
 /** The producer state as of the end of the replica's file. Null if this node never received it. */
@@ -74,21 +74,21 @@ function producersOfCopy({ facts, producersInTable }: FoundSegment): ProducerTab
   return known === null ? null : tableOf(known)
 }
 
-class Recovery {
+class PartitionRecovery {
   readonly #options: PartitionLogOptions
-  readonly #records: readonly CopyRecord[]
+  readonly #records: readonly ReplicaRecord[]
   readonly #logStartOffset: Offset
   readonly #folder: string
   readonly #store: LogStore
-  readonly #copies: SegmentCopy[] = []
-  readonly #found = new Map<SegmentCopy, FoundSegment>()
-  readonly #salvaged: SegmentCopy[] = []
+  readonly #copies: SegmentReplica[] = []
+  readonly #found = new Map<SegmentReplica, FoundSegment>()
+  readonly #salvaged: SegmentReplica[] = []
   readonly #flushedProducers: ProducerTable = new Map()
   /** Aborted transactions whose markers were found in batches that no checkpoint covers. */
   readonly #aborted: AbortedRange[] = []
   #fullUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: PartitionLogOptions, records: readonly CopyRecord[], logStartOffset: Offset) {
+  constructor(options: PartitionLogOptions, records: readonly ReplicaRecord[], logStartOffset: Offset) {
     this.#logStartOffset = logStartOffset
     this.#options = options
     this.#records = records
@@ -99,12 +99,13 @@ class Recovery {
   /** `names` lists the files in the partition's folder. */
   async run(names: ReadonlySet<string>): Promise<RecoveredPartition> {
     // A crash may have left the seal file of a dropped replica. It does not apply to a new replica of the same segment.
-    const hasSeal = (record: CopyRecord) =>
+    const hasSeal = (record: ReplicaRecord) =>
       record.end !== null && names.has(this.#name(record, 'seal')) && !this.#store.hasFormer(record.id)
     const flushedCount = this.#records.findLastIndex(hasSeal) + 1
     // A standalone broker flushes its segments in order, so all before the last seal file are complete. A cluster node
     // flushes its replicas in any order.
-    const isFlushed = (record: CopyRecord, i: number) => hasSeal(record) || (i < flushedCount && !record.facts.isOnDisk)
+    const isFlushed = (record: ReplicaRecord, i: number) =>
+      hasSeal(record) || (i < flushedCount && !record.facts.isOnDisk)
     const sealed = this.#records.filter(isFlushed).map(record => this.#takeFlushed(record, names))
     // The journal entries of a sealed segment may be freed now. Sync the folder first, because a killed process may
     // have left the seal file's name unsynced.
@@ -121,19 +122,19 @@ class Recovery {
     }
   }
 
-  #name(record: CopyRecord, ending: string): string {
+  #name(record: ReplicaRecord, ending: string): string {
     return `${segmentPath('', record).slice(1)}.${ending}`
   }
 
-  #path(record: CopyRecord): string {
+  #path(record: ReplicaRecord): string {
     return segmentPath(this.#folder, record)
   }
 
   /** Adds a fully flushed replica. Returns whether the journal still had entries of it. */
-  #takeFlushed(record: CopyRecord, names: ReadonlySet<string>): boolean {
+  #takeFlushed(record: ReplicaRecord, names: ReadonlySet<string>): boolean {
     const wasInJournal = this.#store.discardFound(record.id)
     const { descriptors } = this.#store
-    const copy = SegmentCopy.flushed({ record, path: this.#path(record), descriptors, seal: null })
+    const copy = SegmentReplica.flushed({ record, path: this.#path(record), descriptors, seal: null })
     this.#copies.push(copy)
     if (record.state === 'deleting' || record.end === null) return wasInJournal
     if (!names.has(this.#name(record, 'log'))) this.#hole(copy, record.end, record.base)
@@ -171,12 +172,12 @@ class Recovery {
     this.#report(`${why}; ${producers === null ? outcome : 'the producer state was rebuilt from the records'}`)
   }
 
-  async #takeUnflushed(record: CopyRecord, names: ReadonlySet<string>): Promise<void> {
+  async #takeUnflushed(record: ReplicaRecord, names: ReadonlySet<string>): Promise<void> {
     const found = this.#store.takeFound(record.id)
     const { isOnDisk } = record.facts
     if (found.dropped !== null) await this.#removeFormer(record, found.dropped)
     const hasFile = names.has(this.#name(record, 'log')) && found.dropped === null
-    const copy = new SegmentCopy({
+    const copy = new SegmentReplica({
       record,
       producers: isOnDisk ? producersOfCopy(found) : this.#isNew(record, found) ? null : this.#flushedProducers,
       path: this.#path(record),
@@ -212,14 +213,14 @@ class Recovery {
    * Whether this disk has nothing of the segment or of earlier ones, so that only the object store can know the
    * producer state.
    */
-  #isNew({ base }: CopyRecord, { progress, batches, producersInTable }: FoundSegment): boolean {
+  #isNew({ base }: ReplicaRecord, { progress, batches, producersInTable }: FoundSegment): boolean {
     // The checkpoint table has a row for the segment even while it waits for the producer state from the object store.
     const isUntold = (progress?.flushedEnd ?? base) === base && batches.length === 0 && producersInTable === null
     return isUntold && base > 0 && this.#copies.length === 0
   }
 
   /** Removes the files of a replica of this segment that was dropped before the current one was opened. */
-  async #removeFormer(record: CopyRecord, { file }: DroppedCopy): Promise<void> {
+  async #removeFormer(record: ReplicaRecord, { file }: DroppedReplica): Promise<void> {
     const { disk } = this.#store.io
     for (const ending of ['log', 'seal']) await disk.remove(`${this.#path(record)}.${ending}`)
     await syncFolderIfThere(disk, this.#folder)
@@ -230,7 +231,7 @@ class Recovery {
    * Handles a segment being deleted whose file is already gone or never existed. Its batches in the journal matter only
    * for the producer state.
    */
-  async #takeRemoved(copy: SegmentCopy, found: FoundSegment): Promise<void> {
+  async #takeRemoved(copy: SegmentReplica, found: FoundSegment): Promise<void> {
     for (const batch of found.batches) {
       const bytes = await this.#store.readFound(batch)
       const header = readBatchHeaderOfRope(bytes)
@@ -254,7 +255,7 @@ class Recovery {
    * process ended and were never acknowledged. If data is missing (corrupt journal, lost seal file) or the file is too
    * short, returns a new replica with the file's valid batches instead. Otherwise returns null.
    */
-  async #checkFile(copy: SegmentCopy, hasFile: boolean, found: FoundSegment): Promise<SegmentCopy | null> {
+  async #checkFile(copy: SegmentReplica, hasFile: boolean, found: FoundSegment): Promise<SegmentReplica | null> {
     const { flushedBytes, flushedEnd } = copy.progress
     const nothing = { ...copy.progress, ...emptyFile, flushedEnd: copy.base }
     if (!hasFile) return flushedBytes > 0 ? this.#salvage(copy, nothing, false) : null
@@ -276,7 +277,11 @@ class Recovery {
   }
 
   /** Whether a file of `size` bytes may hold the only remaining copy of batches beyond its checkpoint. */
-  #isMissed({ progress: { flushedEnd, flushedBytes }, end }: SegmentCopy, found: FoundSegment, size: number): boolean {
+  #isMissed(
+    { progress: { flushedEnd, flushedBytes }, end }: SegmentReplica,
+    found: FoundSegment,
+    size: number,
+  ): boolean {
     if (end !== null && flushedEnd >= end) return false
     const isInJournal = found.batches.some(batch => batch.base === flushedEnd)
     if (!this.#store.isJournalDamaged && found.lost.length === 0) return end !== null && !isInJournal
@@ -289,11 +294,11 @@ class Recovery {
    * Builds a replica from the part of the file that was kept. Offsets that its checkpoint covers beyond that become a
    * hole.
    */
-  #salvage(copy: SegmentCopy, kept: Progress, hasFile: boolean): SegmentCopy {
+  #salvage(copy: SegmentReplica, kept: Progress, hasFile: boolean): SegmentReplica {
     const { progress } = copy
     // Report nothing below the log start offset, because those records were being deleted.
     if ((copy.end ?? progress.flushedEnd) > this.#logStartOffset) this.#reportSalvage(copy, kept)
-    const salvaged = new SegmentCopy({
+    const salvaged = new SegmentReplica({
       record: { ...copy, state: copy.end === null ? 'open' : 'sealed', bytes: 0, maxTimestamp: -1 },
       producers: copy.producers,
       path: copy.logPath.slice(0, -'.log'.length),
@@ -314,7 +319,7 @@ class Recovery {
     return salvaged
   }
 
-  #reportSalvage({ logPath, progress }: SegmentCopy, kept: Progress): void {
+  #reportSalvage({ logPath, progress }: SegmentReplica, kept: Progress): void {
     this.#report(
       kept.flushedEnd < progress.flushedEnd
         ? `${logPath} is shorter than what was synced: offsets ${kept.flushedEnd} to ${progress.flushedEnd - 1} are lost`
@@ -325,9 +330,9 @@ class Recovery {
   /**
    * Verifies a file of `size` bytes from the end of `known` on, and returns the progress up to its last valid batch.
    */
-  async #sound(copy: SegmentCopy, known: Progress, size: number): Promise<Progress> {
+  async #sound(copy: SegmentReplica, known: Progress, size: number): Promise<Progress> {
     const { descriptors } = this.#store
-    const found: Found[] = []
+    const found: BatchInFile[] = []
     const range = { from: known.flushedBytes, fromOffset: known.flushedEnd, to: size as Position }
     await walkFile(copy, descriptors, range, one => {
       // The file may also have batches beyond the sealed end, which belong to the next segment.
@@ -401,10 +406,10 @@ class Recovery {
    * Loads the held batches: those beyond the flushed end that the file has in place of the journal. If one is corrupt,
    * the journal may still have it.
    */
-  async #loadHeld(log: PartitionLog, copy: SegmentCopy, held: Held): Promise<void> {
+  async #loadHeld(log: PartitionLog, copy: SegmentReplica, held: Held): Promise<void> {
     const { flushedEnd, flushedBytes } = copy.progress
     const { descriptors } = this.#store
-    const found: Found[] = []
+    const found: BatchInFile[] = []
     const range = { from: flushedBytes, fromOffset: flushedEnd, to: held.bytes }
     const heldEnd = Math.min(held.end, copy.end ?? held.end)
     await walkFile(copy, descriptors, range, one => {
@@ -422,7 +427,7 @@ class Recovery {
   }
 
   /** Whether the replica needs this batch from the journal. If not, the batch's journal file is unpinned. */
-  #isNeeded(copy: SegmentCopy, batch: FoundBatch): boolean {
+  #isNeeded(copy: SegmentReplica, batch: FoundBatch): boolean {
     // Batches that were uncommitted when the segment was sealed moved to the next segment.
     const isBehindEnd = copy.end !== null && batch.base >= copy.end
     if (batch.end > copy.nextOffset && !isBehindEnd) return true
@@ -430,7 +435,7 @@ class Recovery {
     return false
   }
 
-  #loadBatch(log: PartitionLog, copy: SegmentCopy, batch: FoundBatch, bytes: Rope): void {
+  #loadBatch(log: PartitionLog, copy: SegmentReplica, batch: FoundBatch, bytes: Rope): void {
     if (batch.base > copy.nextOffset) this.#hole(copy, batch.base)
     const header = readBatchHeaderOfRope(bytes)
     invariant(header !== null && header.baseOffset === batch.base, 'the journal was checked when it was read')
@@ -442,7 +447,7 @@ class Recovery {
     this.#take(copy, cached)
   }
 
-  #take(copy: SegmentCopy, batch: CachedBatch): void {
+  #take(copy: SegmentReplica, batch: CachedBatch): void {
     copy.add(batch)
     copy.settle(batch)
     copy.noteReadable(batch)
@@ -452,7 +457,7 @@ class Recovery {
    * Records a hole up to `to`: those offsets once existed, and later batches keep their offsets. Offsets beyond the
    * replica's sealed end were not committed, so they are not lost.
    */
-  #lack(copy: SegmentCopy, to: Offset | null = null): void {
+  #lack(copy: SegmentReplica, to: Offset | null = null): void {
     const end = Math.min(to ?? 0, copy.end ?? Number.POSITIVE_INFINITY) as Offset
     if (end > copy.nextOffset) this.#hole(copy, end)
   }
@@ -468,12 +473,12 @@ class Recovery {
     try {
       while (cache.pressure > loadPressureMax && (await log.flush.flushNext(flushBytes)));
     } catch (error) {
-      if (!isPassing(error)) throw error
+      if (!isTransient(error)) throw error
       this.#fullUntilMs = io.clock.monotonicMs() + fullRetryMs
     }
   }
 
-  #hole(copy: SegmentCopy, to: Offset, from = copy.nextOffset): void {
+  #hole(copy: SegmentReplica, to: Offset, from = copy.nextOffset): void {
     // A loss below the log start offset is not reported, because those records were due for deletion.
     if (to > this.#logStartOffset) {
       const unless = this.#store.statesCopies ? ' unless another replica has them' : ''
@@ -485,13 +490,13 @@ class Recovery {
   }
 
   /** Whether an open replica may have lost a tail of unknown length. */
-  #isSuspect(active: SegmentCopy): boolean {
+  #isSuspect(active: SegmentReplica): boolean {
     const missedDamage = (this.#found.get(active)?.damageSeen ?? 0) < this.#store.damage
     return active.progress.suspect || missedDamage
   }
 
   /** Reports a suspect partition. An accepted loss is checkpointed, so the next start does not need the flag again. */
-  async #judge(log: PartitionLog, active: SegmentCopy): Promise<void> {
+  async #judge(log: PartitionLog, active: SegmentReplica): Promise<void> {
     if (!active.progress.suspect) return
     const accepted = this.#store.settings.acceptDataLoss
     if (accepted) {
@@ -514,7 +519,7 @@ class Recovery {
  * Reads the leader epoch from the file's first batch. Batches may arrive before the metadata of their segment, and
  * after a restart the metadata may be behind again.
  */
-function epochOf(copy: SegmentCopy, descriptors: Descriptors): Promise<LeaderEpoch> {
+function epochOf(copy: SegmentReplica, descriptors: FileDescriptorCache): Promise<LeaderEpoch> {
   return descriptors.use(copy.logPath, 'read', async file => {
     const bytes = Buffer.alloc(batchHeaderBytes)
     await file.read(bytes, 0)

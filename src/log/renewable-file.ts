@@ -5,16 +5,16 @@
  */
 import type { Disk, DiskFile } from '../io/disk.ts'
 
-interface Held {
+interface CurrentDescriptor {
   readonly file: DiskFile
   readers: number
   isSpent: boolean
 }
 
-export class RenewableFile implements DiskFile {
+export class ReopenableFile implements DiskFile {
   readonly #disk: Disk
   readonly #path: string
-  #held: Held
+  #held: CurrentDescriptor
 
   private constructor(disk: Disk, path: string, file: DiskFile) {
     this.#disk = disk
@@ -22,8 +22,8 @@ export class RenewableFile implements DiskFile {
     this.#held = { file, readers: 0, isSpent: false }
   }
 
-  static async open(disk: Disk, path: string, mode: 'write' | 'create'): Promise<RenewableFile> {
-    return new RenewableFile(disk, path, await disk.open(path, mode))
+  static async open(disk: Disk, path: string, mode: 'write' | 'create'): Promise<ReopenableFile> {
+    return new ReopenableFile(disk, path, await disk.open(path, mode))
   }
 
   /**
@@ -77,6 +77,6 @@ export class RenewableFile implements DiskFile {
  * Closes the descriptor if it has no readers. A close error is ignored, because the descriptor's sync has failed
  * already.
  */
-async function closeUnread({ file, readers }: Held): Promise<void> {
+async function closeUnread({ file, readers }: CurrentDescriptor): Promise<void> {
   if (readers === 0) await file.close().catch(() => {})
 }

@@ -6,16 +6,19 @@ import { systemCode, TidelogError } from '../base/errors.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import { type TransactionPart, transactionPart } from '../wire/control-batch.ts'
 import { type BatchHeader, controlBit, transactionalBit } from '../wire/record-batch.ts'
-import type { Descriptors } from './descriptors.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
 import { toProducers } from './producer-table.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
-import { endOf, type Found, readBatchAt, walkFile } from './read.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 import { TransactionScan } from './transaction-scan.ts'
 import { openAmong, type SegmentTransactions } from './transactions.ts'
 
 /** Rejects with CORRUPT if the marker of one of the segment's transactions may be lost. */
-export async function replayTransactions(copy: SegmentCopy, descriptors: Descriptors): Promise<SegmentTransactions> {
+export async function replayTransactions(
+  copy: SegmentReplica,
+  descriptors: FileDescriptorCache,
+): Promise<SegmentTransactions> {
   const scan = new TransactionScan(copy.base)
   // Capture these together with the file's length, before the first `await`, because the flusher moves batches from
   // memory to the file.
@@ -34,9 +37,9 @@ export async function replayTransactions(copy: SegmentCopy, descriptors: Descrip
 
 /** The replicas of one partition on this disk. */
 export interface LocalLog {
-  readonly descriptors: Descriptors
+  readonly descriptors: FileDescriptorCache
   readonly logStartOffset: Offset
-  readonly copyAt: (offset: Offset) => SegmentCopy | null
+  readonly copyAt: (offset: Offset) => SegmentReplica | null
   readonly nowMs: number
 }
 
@@ -48,12 +51,12 @@ type Producers = readonly ProducerState[]
  */
 export async function producersAtEndOf(
   log: LocalLog,
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   replaysMax = Number.POSITIVE_INFINITY,
 ): Promise<Producers | null> {
-  const unstated: SegmentCopy[] = []
+  const unstated: SegmentReplica[] = []
   let start: Producers | null = null
-  for (let at: SegmentCopy | null = copy; at !== null && start === null; ) {
+  for (let at: SegmentReplica | null = copy; at !== null && start === null; ) {
     const { atBase, atEnd } = await statedBy(at)
     if (atEnd !== null) start = atEnd
     else if (unstated.push(at) > replaysMax) return null
@@ -73,7 +76,7 @@ export async function producersAtEndOf(
  * The producer state at the base of a sealed replica. It replays at most one segment, because a repair calls this for
  * every segment.
  */
-export async function producersAtBaseOf(log: LocalLog, copy: SegmentCopy): Promise<Producers | null> {
+export async function producersAtBaseOf(log: LocalLog, copy: SegmentReplica): Promise<Producers | null> {
   const atBase = copy.isFlushed ? (await statedBy(copy)).atBase : copy.facts.producersAtBase
   if (atBase !== null) return atBase
   const before = copyBefore(log, copy)
@@ -84,7 +87,7 @@ export async function producersAtBaseOf(log: LocalLog, copy: SegmentCopy): Promi
 export const isLost = (error: unknown): boolean =>
   systemCode(error) === 'ENOENT' || (error instanceof TidelogError && error.code === 'CORRUPT')
 
-async function statedBy(copy: SegmentCopy): Promise<{ atBase: Producers | null; atEnd: Producers | null }> {
+async function statedBy(copy: SegmentReplica): Promise<{ atBase: Producers | null; atEnd: Producers | null }> {
   try {
     const { producers, knowsProducers, producersAtBase } = (await copy.seal()).body
     const atBase = producersAtBase === null ? null : toProducers(producersAtBase)
@@ -95,17 +98,17 @@ async function statedBy(copy: SegmentCopy): Promise<{ atBase: Producers | null; 
   }
 }
 
-function copyBefore(log: LocalLog, { base }: SegmentCopy): SegmentCopy | null {
+function copyBefore(log: LocalLog, { base }: SegmentReplica): SegmentReplica | null {
   const before = base === 0 ? null : log.copyAt((base - 1) as Offset)
   return before?.isFlushed === true && before.base < base && before.end === base ? before : null
 }
 
 /** Producers whose records were all deleted are forgotten, as in Kafka. */
-const producersAtStart = ({ logStartOffset }: LocalLog, { base }: SegmentCopy): Producers | null =>
+const producersAtStart = ({ logStartOffset }: LocalLog, { base }: SegmentReplica): Producers | null =>
   base <= logStartOffset ? [] : null
 
 /** Returns false if the file is lost, or if the marker of an open transaction may be. */
-async function replayProducers(log: LocalLog, copy: SegmentCopy, table: ProducerTable): Promise<boolean> {
+async function replayProducers(log: LocalLog, copy: SegmentReplica, table: ProducerTable): Promise<boolean> {
   let isKnown = true
   try {
     await replayFile(copy, log.descriptors, {
@@ -130,12 +133,12 @@ interface Visitor {
 /** Headers held in memory at a time. */
 const headersMax = 10_000
 
-async function replayFile(copy: SegmentCopy, descriptors: Descriptors, visitor: Visitor): Promise<void> {
+async function replayFile(copy: SegmentReplica, descriptors: FileDescriptorCache, visitor: Visitor): Promise<void> {
   const { flushedBytes: to, flushedEnd } = copy.progress
   let from = 0 as Position
   let next = copy.base
   while (from < to) {
-    const found: Found[] = []
+    const found: BatchInFile[] = []
     await walkFile(copy, descriptors, { from, fromOffset: next, to }, one => found.push(one) < headersMax)
     for (const one of found) {
       const { header } = one

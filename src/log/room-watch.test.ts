@@ -4,7 +4,7 @@ import { systemCode } from '../base/errors.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { FileSystem } from '../sim/testing/file-system.ts'
-import { RoomWatch } from './room-watch.ts'
+import { DiskSpaceMonitor } from './room-watch.ts'
 import { rest } from './testing/journal.ts'
 
 const gib = 2 ** 30
@@ -14,7 +14,7 @@ test('a deleted directory is reported once; other errors are not', async () => {
   const codes = ['EIO', 'ENOENT', 'ENOENT']
   disk.space = () => Promise.reject(Object.assign(new Error(), { code: codes.shift() }))
   const onGone = (error: unknown) => void gone.push(systemCode(error))
-  new RoomWatch({ disk, clock, journalFileBytes: 1000, onLittle: () => assert.fail(), onGone }).start()
+  new DiskSpaceMonitor({ disk, clock, journalFileBytes: 1000, onLittle: () => assert.fail(), onGone }).start()
   for (let checks = 0; checks < 3; checks++) {
     await rest()
     await clock.run(10_000)
@@ -26,7 +26,7 @@ test('little room is told once, and again only after there was plenty', async ()
   const files = new FileSystem()
   const clock = new ManualClock()
   const told: number[] = []
-  const watch = new RoomWatch({
+  const watch = new DiskSpaceMonitor({
     disk: new MemoryDisk({ files }),
     clock,
     journalFileBytes: 1000,

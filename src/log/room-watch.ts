@@ -14,17 +14,17 @@ const littleBytesMax = 10 * 2 ** 30
 /** Free space must rise to this multiple of the threshold before another warning is possible. */
 const calmFactor = 1.25
 
-export type Watched = 'data' | 'journal'
+export type MonitoredDisk = 'data' | 'journal'
 
-export class RoomWatch {
+export class DiskSpaceMonitor {
   /** The data directory's disk space, as of the last successful check. */
   space: DiskSpace | null = null
   readonly #disk: Disk
   readonly #clock: Clock
   readonly #littleBytesMin: number
-  readonly #onLittle: (space: DiskSpace, of: Watched) => void
+  readonly #onLittle: (space: DiskSpace, of: MonitoredDisk) => void
   readonly #onGone: (error: unknown) => void
-  readonly #told = new Set<Watched>()
+  readonly #told = new Set<MonitoredDisk>()
   #timer: Timer | null = null
   #stopped = false
 
@@ -33,7 +33,7 @@ export class RoomWatch {
     clock: Clock
     journalFileBytes: number
     /** Called once when free space falls below the threshold, and again only after it has recovered. */
-    onLittle: (space: DiskSpace, of: Watched) => void
+    onLittle: (space: DiskSpace, of: MonitoredDisk) => void
     onGone: (error: unknown) => void
   }) {
     this.#disk = options.disk
@@ -74,7 +74,7 @@ export class RoomWatch {
     })
   }
 
-  #judge(space: DiskSpace, of: Watched): void {
+  #judge(space: DiskSpace, of: MonitoredDisk): void {
     const little = Math.max(Math.min(space.totalBytes * littleShare, littleBytesMax), this.#littleBytesMin)
     if (space.freeBytes >= little * calmFactor) this.#told.delete(of)
     if (space.freeBytes >= little || this.#told.has(of)) return

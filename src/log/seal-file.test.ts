@@ -4,7 +4,7 @@ import { TidelogError } from '../base/errors.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
-import { Descriptors } from './descriptors.ts'
+import { FileDescriptorCache } from './descriptors.ts'
 import { noTransaction } from './producers.ts'
 import { SealFile, writeSealFile } from './seal-file.ts'
 import type { IndexPoint } from './segment-index.ts'
@@ -56,7 +56,7 @@ async function written(list: readonly IndexPoint[], disk = emptyDisk()): Promise
   return disk
 }
 
-const open = (disk: MemoryDisk) => SealFile.open(path, new Descriptors(disk, 10))
+const open = (disk: MemoryDisk) => SealFile.open(path, new FileDescriptorCache(disk, 10))
 
 describe('a seal file', () => {
   it('reads back what the segment sums up to', async () => {

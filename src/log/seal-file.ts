@@ -25,10 +25,10 @@ import {
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { readInt64, writeInt64 } from '../wire/record-batch.ts'
 import { abortedTable, holeTable, timesSettled } from './checkpoint.ts'
-import type { Descriptors } from './descriptors.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
 import { producerTable } from './producer-table.ts'
 import type { IndexPoint } from './segment-index.ts'
-import { decodeSound, replaceFile } from './whole-file.ts'
+import { decodeOrThrowCorrupt, replaceFile } from './whole-file.ts'
 
 const magic = Buffer.from('TIDESEAL')
 const headerBytes = 16
@@ -106,15 +106,15 @@ export function encodeSealFile(
 export class SealFile {
   readonly body: SealBody
   readonly #path: string
-  readonly #descriptors: Descriptors
+  readonly #descriptors: FileDescriptorCache
 
-  private constructor(path: string, descriptors: Descriptors, body: SealBody) {
+  private constructor(path: string, descriptors: FileDescriptorCache, body: SealBody) {
     this.#path = path
     this.#descriptors = descriptors
     this.body = body
   }
 
-  static async open(path: string, descriptors: Descriptors): Promise<SealFile> {
+  static async open(path: string, descriptors: FileDescriptorCache): Promise<SealFile> {
     const body = await descriptors.use(path, 'read', async file => {
       const size = await file.size()
       const footer = await readExactly(file, size - footerBytes, footerBytes, path)
@@ -124,7 +124,7 @@ export class SealFile {
       const bytes = await readExactly(file, position, size - footerBytes - position, path)
       if (crc32c(bytes) !== footer.readUInt32BE(16))
         throw new TidelogError('CORRUPT', `${path} does not match its checksum`)
-      return decodeSound(sealBody, bytes, path)
+      return decodeOrThrowCorrupt(sealBody, bytes, path)
     })
     return new SealFile(path, descriptors, body)
   }

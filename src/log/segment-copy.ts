@@ -19,21 +19,27 @@ import { transactionPart } from '../wire/control-batch.ts'
 import { batchUnsummedBytes, transactionalBit } from '../wire/record-batch.ts'
 import { BatchesInMemory, type CachedBatch } from './batches-in-memory.ts'
 import { type Hole, type Progress, toAborted } from './checkpoint.ts'
-import type { CopyFacts } from './copy-facts.ts'
-import type { Descriptors } from './descriptors.ts'
+import type { ReplicaFacts } from './copy-facts.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
 import { toProducers } from './producer-table.ts'
 import type { ProducerTable } from './producers.ts'
 import { walkFile } from './read.ts'
 import { isLost, replayTransactions } from './replay.ts'
 import { SealFile } from './seal-file.ts'
 import { type IndexPoint, SegmentIndex } from './segment-index.ts'
-import { type AbortedRange, noneKnown, openAmong, type SegmentTransactions, TailTransactions } from './transactions.ts'
+import {
+  type AbortedRange,
+  noneKnown,
+  openAmong,
+  ReplicaTransactions,
+  type SegmentTransactions,
+} from './transactions.ts'
 
 /**
  * What is known about a replica before its file is read: from the journal and the checkpoint table, or from the
  * metadata.
  */
-export interface CopyRecord {
+export interface ReplicaRecord {
   readonly id: SegmentId
   readonly base: Offset
   /** Null while it is open. */
@@ -45,8 +51,8 @@ export interface CopyRecord {
   /** `bytes` and `maxTimestamp` describe a sealed replica. They are 0 and -1 while it is open. */
   readonly bytes: number
   readonly maxTimestamp: number
-  readonly facts: CopyFacts
-  /** See `SegmentCopy.isCache`. Defaults to false. */
+  readonly facts: ReplicaFacts
+  /** See `SegmentReplica.isCache`. Defaults to false. */
   readonly isCache?: boolean
 }
 
@@ -54,7 +60,7 @@ const none = -1 as Offset
 /** The interval of an index that is rebuilt because the seal file is lost. */
 const indexAnewIntervalBytes = 4096
 
-export class SegmentCopy {
+export class SegmentReplica {
   readonly id: SegmentId
   readonly base: Offset
   /**
@@ -67,7 +73,7 @@ export class SegmentCopy {
   leaderEpoch: LeaderEpoch
   readonly createdAtMs: number
   /** The replica's epochs, fence and sealed end, as this node has recorded them. */
-  facts: CopyFacts
+  facts: ReplicaFacts
   /**
    * The producer state as of the end of the file, which checkpoints and the seal file save. Null if it is unknown, and
    * once the seal file has it.
@@ -76,7 +82,7 @@ export class SegmentCopy {
   /** Transactions whose abort marker is in the file. Saved and cleared together with `producers`. */
   aborted: AbortedRange[]
   /** Transaction state up to the newest batch. Null while the replica has no transactions. */
-  #tail: TailTransactions | null = null
+  #tail: ReplicaTransactions | null = null
   /** For a replica with a seal file: whether that file lists aborted or open transactions. Null until it is read. */
   #sealNamesTransactions: boolean | null = null
   /** The transactions of a flushed replica, loaded on first use. */
@@ -84,7 +90,7 @@ export class SegmentCopy {
   #goesWithCommits: boolean | null = null
   /** The path of its files, without the extension. */
   readonly #path: string
-  readonly #descriptors: Descriptors
+  readonly #descriptors: FileDescriptorCache
   /** Null while it is open. */
   end: Offset | null
   nextOffset: Offset
@@ -124,9 +130,9 @@ export class SegmentCopy {
   readonly batches = new BatchesInMemory()
 
   constructor(options: {
-    record: CopyRecord
+    record: ReplicaRecord
     path: string
-    descriptors: Descriptors
+    descriptors: FileDescriptorCache
     indexIntervalBytes: number
     producers: ProducerTable | null
     progress?: Progress
@@ -161,12 +167,12 @@ export class SegmentCopy {
 
   /** Creates a replica whose seal file exists. Everything else is read from that file on demand. */
   static flushed(options: {
-    record: CopyRecord
+    record: ReplicaRecord
     path: string
-    descriptors: Descriptors
+    descriptors: FileDescriptorCache
     seal: SealFile | null
-  }): SegmentCopy {
-    const copy = new SegmentCopy({ ...options, indexIntervalBytes: 0, producers: null })
+  }): SegmentReplica {
+    const copy = new SegmentReplica({ ...options, indexIntervalBytes: 0, producers: null })
     invariant(copy.end !== null, 'only a sealed segment has a seal file')
     copy.hasFile = true
     copy.isFlushed = true
@@ -368,13 +374,13 @@ export class SegmentCopy {
    */
   trackTransactions(): void {
     const open = openAmong(this.producers?.values() ?? [])
-    this.#tail = open.length === 0 ? null : new TailTransactions(open)
+    this.#tail = open.length === 0 ? null : new ReplicaTransactions(open)
     for (const batch of this.batches.unflushed())
       if (batch.header.attributes & transactionalBit) this.#noteTransaction(batch)
   }
 
   #noteTransaction({ header, body, base }: CachedBatch): void {
-    this.#tail ??= new TailTransactions([])
+    this.#tail ??= new ReplicaTransactions([])
     this.#tail.note(transactionPart(header, body), header.producerId, base)
   }
 
@@ -556,7 +562,7 @@ export class SegmentCopy {
   }
 }
 
-function emptyProgress(record: CopyRecord): Progress {
+function emptyProgress(record: ReplicaRecord): Progress {
   return {
     segmentId: record.id,
     flushedEnd: record.base,

@@ -6,9 +6,9 @@ import { crc32c } from '../base/crc32c.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import { peekRope } from '../base/rope.ts'
 import { batchUnsummedBytes } from '../wire/record-batch.ts'
-import type { Descriptors } from './descriptors.ts'
+import type { FileDescriptorCache } from './descriptors.ts'
 import { endOf, readBatchAt, walkFile } from './read.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
 export interface SegmentSummary {
   readonly bytes: number
@@ -21,7 +21,7 @@ export interface SegmentSummary {
  * Computes the summary without reading the file. Returns null if the flushed end is beyond `end`, or if the file's
  * checksum is not loaded.
  */
-export function segmentSummary(copy: SegmentCopy, end: Offset): SegmentSummary | null {
+export function segmentSummary(copy: SegmentReplica, end: Offset): SegmentSummary | null {
   const { progress } = copy
   if (end === copy.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
   if (progress.flushedEnd > end || !copy.isSummedUp) return null
@@ -43,8 +43,8 @@ export function segmentSummary(copy: SegmentCopy, end: Offset): SegmentSummary |
  * Computes the summary by reading the file, for an `end` within it. Returns null if a batch up to `end` is unreadable.
  */
 export async function summaryOfFile(
-  copy: SegmentCopy,
-  descriptors: Descriptors,
+  copy: SegmentReplica,
+  descriptors: FileDescriptorCache,
   end: Offset,
 ): Promise<SegmentSummary | null> {
   let sum = { bytes: 0, maxTimestamp: -1, checksum: 0 }

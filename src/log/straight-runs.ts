@@ -5,7 +5,7 @@
  *
  *     appended ──► queued ──► file, synced ──► checkpoint in the journal, synced ──► durable
  *
- * A large batch starts a queue (`Line`) for its replica. All later batches, large or small, join that queue, so that a
+ * A large batch starts a queue (`BypassQueue`) for its replica. All later batches, large or small, join that queue, so that a
  * replica's batches become durable in order. The queue first waits for earlier batches that went to the journal. When
  * too little is queued to be worth another run, it goes to the journal instead. So does everything when the disk is
  * full.
@@ -14,14 +14,14 @@
  * part that the file merely holds. Any other journal entry about such a replica, above all a truncation, must follow
  * its batches in the journal, and therefore ends the queue.
  */
-import { isPassing } from '../base/errors.ts'
+import { isTransient } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { CachedBatch } from './batches-in-memory.ts'
 import type { JournalEntry } from './journal.ts'
 import type { PartitionLog } from './partition-log.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
-export interface StraightSettings {
+export interface JournalBypassSettings {
   /** A batch of this size starts a queue, and this many queued bytes are worth another run. */
   readonly bytesMin: number
   /** The most bytes in one run. A single batch may be longer. */
@@ -38,7 +38,7 @@ export interface StraightSettings {
   readonly inCluster?: boolean
 }
 
-export interface StraightGround {
+export interface JournalBypassDeps {
   /** Whether the disk is full or the journal is waiting for a file. */
   isShort(): boolean
   /** Appends an entry to the journal, as if it had just arrived. */
@@ -48,9 +48,9 @@ export interface StraightGround {
   fail(error: unknown): void
 }
 
-interface Line {
+interface BypassQueue {
   readonly log: PartitionLog
-  readonly copy: SegmentCopy
+  readonly copy: SegmentReplica
   waiting: CachedBatch[]
   /**
    * A journal entry about the replica that arrived during a write, and all entries and batches after it. They go to the
@@ -68,16 +68,16 @@ const writesMax = 3
  */
 const backlogRunsMax = 2
 
-export class StraightRuns {
-  readonly #settings: StraightSettings | null
-  readonly #ground: StraightGround
+export class JournalBypass {
+  readonly #settings: JournalBypassSettings | null
+  readonly #ground: JournalBypassDeps
   /**
    * The queue that has waited longest comes first. Keyed by segment, so a replica that replaces a dropped one queues
    * behind it, and the journal keeps their order.
    */
-  readonly #lines = new Map<SegmentId, Line>()
+  readonly #lines = new Map<SegmentId, BypassQueue>()
   /** Replicas that may be sealed before their newest batches. */
-  readonly #ending = new WeakSet<SegmentCopy>()
+  readonly #ending = new WeakSet<SegmentReplica>()
   /** The size of all batches that are not durable yet, whether or not they bypass the journal. */
   #waitingBytes = 0
   #writes = 0
@@ -87,7 +87,7 @@ export class StraightRuns {
   /** Bytes written past the journal since the start. */
   bytes = 0
 
-  constructor(settings: StraightSettings | null, ground: StraightGround) {
+  constructor(settings: JournalBypassSettings | null, ground: JournalBypassDeps) {
     this.#settings = settings
     this.#ground = ground
   }
@@ -104,12 +104,12 @@ export class StraightRuns {
    * Whether the segment has a queue. No other code may then write to this replica's file, or to that of its
    * replacement.
    */
-  has(copy: SegmentCopy): boolean {
+  has(copy: SegmentReplica): boolean {
     return this.#lines.has(copy.id)
   }
 
   /** Queues a replica's newest batch for the bypass. Returns false if the caller should append it to the journal. */
-  take(log: PartitionLog, copy: SegmentCopy, batch: CachedBatch): boolean {
+  take(log: PartitionLog, copy: SegmentReplica, batch: CachedBatch): boolean {
     this.#waitingBytes += batch.body.length
     let line = this.#lines.get(copy.id)
     if (line === undefined) {
@@ -124,7 +124,7 @@ export class StraightRuns {
   }
 
   /** Appends an entry about a replica to the journal, after the replica's earlier batches. */
-  say(copy: SegmentCopy, note: JournalEntry): void {
+  say(copy: SegmentReplica, note: JournalEntry): void {
     const line = this.#lines.get(copy.id)
     if (line?.isWriting === true) {
       line.rest ??= []
@@ -135,7 +135,7 @@ export class StraightRuns {
     this.#ground.toJournal(note)
   }
 
-  #isWorth(log: PartitionLog, copy: SegmentCopy, batch: CachedBatch): boolean {
+  #isWorth(log: PartitionLog, copy: SegmentReplica, batch: CachedBatch): boolean {
     const settings = this.#settings
     if (settings === null || this.#isClosed || batch.body.length < settings.bytesMin) return false
     if (this.#waitingBytes < settings.waitingBytesMin) return false
@@ -170,7 +170,7 @@ export class StraightRuns {
    * are in the file or being written to it. After a true result, no more of the replica's batches bypass the journal:
    * those beyond `end` will be truncated here and move to the next segment.
    */
-  mayEnd(copy: SegmentCopy, end: Offset): boolean {
+  mayEnd(copy: SegmentReplica, end: Offset): boolean {
     const line = this.#lines.get(copy.id)
     const isWriting = line?.isWriting === true
     if (copy.progress.flushedEnd > end || (isWriting && !copy.facts.isOnDisk)) return false
@@ -188,7 +188,7 @@ export class StraightRuns {
   }
 
   /** Ends the queue of a dropped replica, which would never be written. The journal completes its queued batches. */
-  forget(copy: SegmentCopy): void {
+  forget(copy: SegmentReplica): void {
     const line = this.#lines.get(copy.id)
     if (line !== undefined && !line.isWriting) this.#leave(line)
   }
@@ -200,7 +200,7 @@ export class StraightRuns {
     if (this.#writes > 0 && !this.#hasFailed) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
-  async #write(line: Line): Promise<void> {
+  async #write(line: BypassQueue): Promise<void> {
     const run = this.#gather(line)
     line.isWriting = true
     this.#writes++
@@ -210,7 +210,7 @@ export class StraightRuns {
       this.bytes += bytesOf(run)
     } catch (error) {
       // Leave the queue blocked, because no batch after a lost one may ever become durable.
-      if (!isPassing(error)) return this.#fail(error)
+      if (!isTransient(error)) return this.#fail(error)
       // A full disk is transient. The batches go to the journal, which waits for space, and the flusher writes the file
       // again.
       isRefused = true
@@ -233,17 +233,17 @@ export class StraightRuns {
     this.#ground.fail(error)
   }
 
-  #isWorthMore({ copy, waiting, rest }: Line): boolean {
+  #isWorthMore({ copy, waiting, rest }: BypassQueue): boolean {
     return (
       !this.#isClosed &&
       !copy.isDropped &&
       rest === null &&
-      bytesOf(waiting) >= (this.#settings as StraightSettings).bytesMin
+      bytesOf(waiting) >= (this.#settings as JournalBypassSettings).bytesMin
     )
   }
 
-  #gather(line: Line): CachedBatch[] {
-    const { runBytesMax } = this.#settings as StraightSettings
+  #gather(line: BypassQueue): CachedBatch[] {
+    const { runBytesMax } = this.#settings as JournalBypassSettings
     let bytes = 0
     const rest = line.waiting.findIndex(({ body }, i) => {
       bytes += body.length
@@ -258,7 +258,7 @@ export class StraightRuns {
    * Ends a queue and hands its contents to the journal. The order is kept, because the journal already has the
    * checkpoint of the last run.
    */
-  #leave({ log, copy, waiting, rest }: Line): void {
+  #leave({ log, copy, waiting, rest }: BypassQueue): void {
     this.#lines.delete(copy.id)
     // At a graceful shutdown, the held batches must reach the journal before the batches that follow them.
     if (this.#isClosed && copy.facts.isOnDisk && copy.held.end < copy.nextOffset) log.flush.giveHeld(copy)
@@ -269,7 +269,7 @@ export class StraightRuns {
 }
 
 /** Whether everything before the queue's first batch is in the file, or durable in the journal. */
-function isNext({ copy, waiting }: Line): boolean {
+function isNext({ copy, waiting }: BypassQueue): boolean {
   const [first] = waiting
   return first !== undefined && first.base <= Math.max(copy.durableEnd, copy.held.end)
 }

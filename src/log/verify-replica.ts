@@ -6,15 +6,15 @@ import { crc32c } from '../base/crc32c.ts'
 import { systemCode, TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { batchCrcFrom, batchHeaderBytes, batchUnsummedBytes, readBatchHeader } from '../wire/record-batch.ts'
-import { restPerLightWork, turnsOf } from './background-pace.ts'
+import { backgroundIoOf, restPerLightWork } from './background-pace.ts'
 import type { Progress } from './checkpoint.ts'
-import { Descriptors } from './descriptors.ts'
+import { FileDescriptorCache } from './descriptors.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { endOf } from './read.ts'
 import { SealFile } from './seal-file.ts'
-import type { SegmentCopy } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-copy.ts'
 
-export interface Verifying {
+export interface VerifyOptions {
   /** Holds one piece of the file. */
   readonly memory: Buffer
   /** True if `memory` is page-aligned, so that reads can bypass the page cache. */
@@ -29,8 +29,12 @@ export interface Verifying {
  * Returns a description of the corruption, or null if the replica is intact. Rejects with disk errors that may be
  * transient, such as `EIO`.
  */
-export async function verifyReplica(log: PartitionLog, copy: SegmentCopy, how: Verifying): Promise<string | null> {
-  const descriptors = new Descriptors(log.store.io.disk, 2)
+export async function verifyReplica(
+  log: PartitionLog,
+  copy: SegmentReplica,
+  how: VerifyOptions,
+): Promise<string | null> {
+  const descriptors = new FileDescriptorCache(log.store.io.disk, 2)
   // The flusher may extend the file meanwhile; what is already there never changes.
   let expected: Expected = copy.progress
   let path = copy.sealPath
@@ -60,7 +64,7 @@ interface Expected extends Pick<Progress, 'checksum'> {
   readonly holes: readonly { readonly from: number; readonly to: number }[]
 }
 
-async function verifySeal(copy: SegmentCopy, descriptors: Descriptors): Promise<Expected> {
+async function verifySeal(copy: SegmentReplica, descriptors: FileDescriptorCache): Promise<Expected> {
   const seal = await SealFile.open(copy.sealPath, descriptors)
   const { segmentId, base, end, bytes, checksum, holes, pages } = seal.body
   if (segmentId !== copy.id || base !== copy.base || end !== copy.end)
@@ -71,21 +75,21 @@ async function verifySeal(copy: SegmentCopy, descriptors: Descriptors): Promise<
 
 function verifyLog(
   log: PartitionLog,
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   { flushedBytes, flushedEnd, checksum }: Expected,
-  descriptors: Descriptors,
-  { memory, isAligned, afterPiece }: Verifying,
+  descriptors: FileDescriptorCache,
+  { memory, isAligned, afterPiece }: VerifyOptions,
 ): Promise<string | null> {
   const { logPath } = copy
   return descriptors.use(logPath, 'read', async file => {
     const size = await file.size()
     if (size < flushedBytes) return `${logPath} is truncated: it has ${size} of ${flushedBytes} bytes`
-    const batches = new BatchStream(copy)
+    const batches = new StreamingBatchVerifier(copy)
     for (let position = 0; position < flushedBytes; position += memory.length) {
       const piece = memory.subarray(0, flushedBytes - position)
       const read = () =>
         isAligned && file.scan !== undefined ? file.scan(memory, position) : file.read(piece, position)
-      const count = await turnsOf(log.store).take(read, restPerLightWork)
+      const count = await backgroundIoOf(log.store).take(read, restPerLightWork)
       if (count < piece.length || !batches.take(piece)) return `${logPath} is corrupt at offset ${batches.end}`
       await afterPiece(piece.length)
     }
@@ -95,7 +99,7 @@ function verifyLog(
 }
 
 /** Checks batches that arrive in pieces. It keeps one header at most: a corrupt length must not decide how much memory is used. */
-class BatchStream {
+class StreamingBatchVerifier {
   /** The end of the last valid batch. */
   end: Offset
   /** The segment checksum over the valid batches, as seal files and the metadata record it. */
@@ -105,7 +109,7 @@ class BatchStream {
   #headerFilled = 0
   #batch = { end: 0 as Offset, statedCrc: 0, crc: 0, bytesLeft: 0 }
 
-  constructor({ base, leaderEpoch }: SegmentCopy) {
+  constructor({ base, leaderEpoch }: SegmentReplica) {
     this.end = base
     this.#leaderEpoch = leaderEpoch
   }

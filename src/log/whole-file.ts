@@ -6,7 +6,7 @@
  * Replacing is atomic: a temporary file is written, synced and renamed, and the folder is synced.
  */
 import { crc32c } from '../base/crc32c.ts'
-import { isDiskFull, isPassing, systemCode, TidelogError } from '../base/errors.ts'
+import { isDiskFull, isTransient, systemCode, TidelogError } from '../base/errors.ts'
 import { crc32cOfRope, ropeFrom } from '../base/rope.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
 import { type Body, type Draft, isFlexible, type Message } from '../wire/messages/schema.ts'
@@ -17,7 +17,7 @@ const magic = Buffer.from('TIDEFILE')
 const headerBytes = 32
 
 /** Decodes a record that is expected to be valid. Otherwise throws a `CORRUPT` error that names `what`. */
-export function decodeSound<M extends Message>(
+export function decodeOrThrowCorrupt<M extends Message>(
   table: M,
   bytes: Buffer,
   what: string,
@@ -73,7 +73,7 @@ export function decodeWhole<M extends Message>(bytes: Buffer, path: string, tabl
   if (version < table.versions[0] || version > table.versions[1] || !isFlexible(table, version)) {
     throw new TidelogError('FORMAT', `${path} has version ${version}, which this program does not know`)
   }
-  return decodeSound(table, body, path, version)
+  return decodeOrThrowCorrupt(table, body, path, version)
 }
 
 /**
@@ -87,7 +87,7 @@ export async function replaceFile(disk: Disk, path: string, chunks: readonly Buf
     await writeNew(disk, temporary, chunks)
     await disk.rename(temporary, path)
   } catch (error) {
-    if (isPassing(error)) await disk.remove(temporary).catch(() => {})
+    if (isTransient(error)) await disk.remove(temporary).catch(() => {})
     throw error
   }
   await syncFolder(disk, folderOf(path))

@@ -4,7 +4,7 @@
  */
 import type { CachedBatch } from './batches-in-memory.ts'
 
-export class WriteOrder {
+export class DurableWriteTracker {
   readonly #onDurable: (write: number) => void
   readonly #onWritten: (batch: CachedBatch, isSynced: boolean) => void
   /** All writes up to this number are durable. */

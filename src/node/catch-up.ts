@@ -20,7 +20,7 @@ const askAgainMs = 100
 /** More pending reads than this would indicate a runaway loop. */
 const readsMax = 10_000
 
-export class CatchUp {
+export class LinearizableReads {
   readonly #node: NodeView
   readonly #raft: RaftDriver
   readonly #reads = new Map<number, Read>()

@@ -5,7 +5,7 @@
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
-import { type Chain, createChain, foundAlone, needsTicks, step } from '../chain/core.ts'
+import { type Chain, createChain, needsTicks, partitionsWithoutMetadata, step } from '../chain/core.ts'
 import type {
   Acks,
   ChainCommand,
@@ -20,8 +20,8 @@ import type { PartitionId, Placement, SealReason } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
 import type { ThrottleSide } from '../cluster/broker-configs.ts'
 import type { Metadata } from '../cluster/metadata.ts'
-import { CopyThrottle } from './copy-throttle.ts'
-import { HeldMessages } from './held-messages.ts'
+import { ReplicationThrottle } from './copy-throttle.ts'
+import { HeldPeerMessages } from './held-messages.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
 import type { Ticker } from './ticker.ts'
 
@@ -51,8 +51,8 @@ export class ChainDriver {
   readonly #ports: NodePorts
   readonly #observer: NodeObserver | undefined
   #chain: Chain | null = null
-  #throttles: Readonly<Record<ThrottleSide, CopyThrottle>> | null = null
-  readonly #held: HeldMessages
+  #throttles: Readonly<Record<ThrottleSide, ReplicationThrottle>> | null = null
+  readonly #held: HeldPeerMessages
   readonly #events: ChainEvent[] = []
   #isStepping = false
   #token = noToken
@@ -62,7 +62,7 @@ export class ChainDriver {
     this.#options = options
     this.#ports = options.ports
     this.#observer = options.ports.observer
-    this.#held = new HeldMessages(options.ports.clock, (to, message) =>
+    this.#held = new HeldPeerMessages(options.ports.clock, (to, message) =>
       this.#ports.network.send(to, 'data', { type: 'chain', message }),
     )
   }
@@ -86,8 +86,8 @@ export class ChainDriver {
     const { settings, ports, metadata, isRestored } = this.#options
     const parts = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
     this.#throttles = {
-      leader: new CopyThrottle({ ...parts, side: 'leader' }),
-      follower: new CopyThrottle({ ...parts, side: 'follower' }),
+      leader: new ReplicationThrottle({ ...parts, side: 'leader' }),
+      follower: new ReplicationThrottle({ ...parts, side: 'follower' }),
     }
     this.#chain = createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs: ports.clock.nowMs() })
     this.#observer?.onChainStart(restored)
@@ -182,7 +182,7 @@ export class ChainDriver {
     const isFirst = this.#chain?.isCurrent === false
     this.feed({ type: 'lease', untilMs })
     if (!isFirst || this.#chain === null) return
-    const unknown = foundAlone(this.#chain).filter(({ topicId }) => !isKnown(topicId))
+    const unknown = partitionsWithoutMetadata(this.#chain).filter(({ topicId }) => !isKnown(topicId))
     if (unknown.length > 0) this.#ports.hooks.onUnknown?.(unknown)
     for (const partition of unknown) this.feed({ type: 'metadata', partition, record: null })
   }
@@ -267,7 +267,7 @@ export class ChainDriver {
  * The offset up to which this node's replica of a segment is known to be committed, for when the metadata does not
  * state it. A closed replica that is no longer in the partition's record is kept whole.
  */
-export function committedHere({ segments, writers }: Chain, id: SegmentId, isRecorded: boolean): Offset | null {
+export function localCommitOffset({ segments, writers }: Chain, id: SegmentId, isRecorded: boolean): Offset | null {
   const local = segments.get(id)
   if (local === undefined) return null
   if (!isRecorded && local.isClosed) return local.end

@@ -23,7 +23,7 @@ const roundTripMsMax = 2_000
 /** A smaller difference is noise of the measurement: it is not corrected, and does not mean that a clock was set. */
 const noiseMs = 250
 
-export interface ClusterClockParts {
+export interface ClusterClockDeps {
   /** The machine's own clock. */
   readonly clock: Clock
   readonly nodeId: NodeId
@@ -59,7 +59,7 @@ interface Connected {
 export class ClusterClock implements Clock {
   /** Reads the wall clock of a node that does not know `askTime`. Resolves with null if it gives no response. */
   askOldRelease: (nodeId: NodeId) => Promise<number | null> = async () => null
-  readonly #parts: ClusterClockParts
+  readonly #parts: ClusterClockDeps
   readonly #clock: Clock
   readonly #connected = new Map<NodeId, Connected>()
   /** Like all times below, an offset from the monotonic clock. */
@@ -72,7 +72,7 @@ export class ClusterClock implements Clock {
   #toldSkew = ''
   #timer: Timer | null = null
 
-  constructor(parts: ClusterClockParts) {
+  constructor(parts: ClusterClockDeps) {
     this.#parts = parts
     this.#clock = parts.clock
     this.#ownWallMs = parts.clock.nowMs() - parts.clock.monotonicMs()

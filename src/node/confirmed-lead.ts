@@ -10,7 +10,7 @@
 import type { Clock } from '../io/clock.ts'
 import type { Raft } from '../raft/core.ts'
 
-export class ConfirmedLead {
+export class ConfirmedLeadership {
   /** Monotonic time. Meaningless while this node is not the leader. */
   atMs = Number.NEGATIVE_INFINITY
   readonly #clock: Pick<Clock, 'monotonicMs'>

@@ -13,8 +13,8 @@ import type { ChainOrder } from '../cluster/control/round.ts'
 import { nextQuorumStep } from '../cluster/control/voters.ts'
 import { holdingsOf, neededCount } from '../cluster/holdings.ts'
 import type { MembershipChange } from '../raft/membership.ts'
-import type { Leases } from './leases.ts'
-import type { Proposals } from './proposals.ts'
+import type { NodeLeases } from './leases.ts'
+import type { MetadataProposals } from './proposals.ts'
 import type { RaftDriver } from './raft-driver.ts'
 import type { NodeView } from './view.ts'
 
@@ -37,11 +37,11 @@ export interface ControlPorts {
   readonly onOrder: (order: ChainOrder) => void
 }
 
-export class ControlLoop {
+export class ControllerLoop {
   readonly #node: NodeView
   readonly #raft: RaftDriver
-  readonly #proposals: Proposals
-  readonly #leases: Leases
+  readonly #proposals: MetadataProposals
+  readonly #leases: NodeLeases
   readonly #ports: ControlPorts
   #controller: Controller
   #lookedMs = Number.NEGATIVE_INFINITY
@@ -59,7 +59,7 @@ export class ControlLoop {
 
   constructor(
     node: NodeView,
-    parts: { readonly raft: RaftDriver; readonly proposals: Proposals; readonly leases: Leases },
+    parts: { readonly raft: RaftDriver; readonly proposals: MetadataProposals; readonly leases: NodeLeases },
     ports: ControlPorts,
   ) {
     this.#node = node

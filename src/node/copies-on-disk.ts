@@ -10,8 +10,8 @@
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import {
   isArchived,
+  isDiskless,
   isReplica,
-  isStored,
   type PartitionId,
   type PartitionKey,
   partitionKey,
@@ -19,14 +19,14 @@ import {
 } from '../chain/segment.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import type { Disk } from '../io/disk.ts'
-import { giveUp } from '../log/copies.ts'
-import type { FoundCopy, LogStore } from '../log/log-store.ts'
+import { dropFoundReplica } from '../log/copies.ts'
+import type { FoundReplica, LogStore } from '../log/log-store.ts'
 import { removeCacheFiles, removePartitionFolder } from '../log/partition-files.ts'
 import { folderOfPartition, isSegmentFile, segmentIdOfPath, segmentPath, topicsFolder } from '../log/paths.ts'
 import { SealFile } from '../log/seal-file.ts'
-import type { CopyRecord } from '../log/segment-copy.ts'
-import { recordOfChain, recordOfCopy, recordOfSeal } from './copy-records.ts'
-import type { StoredCopies } from './stored-copies.ts'
+import type { ReplicaRecord } from '../log/segment-copy.ts'
+import { recordOfChain, recordOfReplica, recordOfSeal } from './copy-records.ts'
+import type { LocalReplicas } from './stored-copies.ts'
 
 /**
  * How many partitions are recovered concurrently. Their file operations overlap, and the number of open files stays
@@ -34,7 +34,7 @@ import type { StoredCopies } from './stored-copies.ts'
  */
 const concurrency = 16
 
-export interface Found {
+export interface RecoveryInput {
   readonly store: LogStore
   /** The metadata as this node has applied it, which may be stale. */
   readonly metadata: Metadata
@@ -48,11 +48,11 @@ export interface Found {
 
 interface KnownPartition {
   readonly id: PartitionId
-  readonly copies: FoundCopy[]
+  readonly copies: FoundReplica[]
 }
 
 /** Opens the logs of all partitions that have data on this disk. */
-export async function recoverCopies(copies: StoredCopies, found: Found): Promise<void> {
+export async function recoverReplicas(copies: LocalReplicas, found: RecoveryInput): Promise<void> {
   await removeCacheFiles(found.store.io.disk)
   const byPartition = new Map<PartitionKey, KnownPartition>()
   const noteOf = (id: PartitionId) => {
@@ -93,9 +93,13 @@ export async function recoverCopies(copies: StoredCopies, found: Found): Promise
 }
 
 async function recoverOne(
-  copies: StoredCopies,
-  found: Found,
-  { id, known, names }: { readonly id: PartitionId; readonly known: readonly FoundCopy[]; readonly names: Set<string> },
+  copies: LocalReplicas,
+  found: RecoveryInput,
+  {
+    id,
+    known,
+    names,
+  }: { readonly id: PartitionId; readonly known: readonly FoundReplica[]; readonly names: Set<string> },
 ): Promise<void> {
   const topic = found.metadata.topics.get(id.topicId)
   const record = topic?.partitions[id.index]
@@ -103,12 +107,12 @@ async function recoverOne(
     // Finish the deletion, which the previous incarnation may have begun.
     for (const segment of record?.chain ?? []) found.store.discardFound(segment.id)
     await removePartitionFolder(found.store, folderOfPartition(id.topicId, id.index))
-    for (const copy of known) giveUp(found.store, copy)
+    for (const copy of known) dropFoundReplica(found.store, copy)
     return
   }
   const segments = new Map(record?.chain.map(segment => [segment.id, segment]))
-  const records = new Map<SegmentId, CopyRecord>()
-  for (const copy of known) records.set(copy.id, recordOfCopy(copy, segments.get(copy.id)))
+  const records = new Map<SegmentId, ReplicaRecord>()
+  for (const copy of known) records.set(copy.id, recordOfReplica(copy, segments.get(copy.id)))
   const { disk } = found.store.io
   const folder = folderOfPartition(id.topicId, id.index)
   const remove = async (path: string) => {
@@ -149,7 +153,7 @@ async function recoverOne(
     }
   }
   for (const segment of segments.values()) {
-    if (records.has(segment.id) || !isOfOneNode(segment, found.self) || isStored(segment)) continue
+    if (records.has(segment.id) || !isOfOneNode(segment, found.self) || isDiskless(segment)) continue
     if (hasFile(segment) || !(isArchived(segment) || (segment.end !== null && wasGivenUp(segment))))
       records.set(segment.id, recordOfChain(id, segment))
   }
@@ -176,10 +180,10 @@ async function recoverOne(
  * file is not corruption: the replica never counted, and repair rebuilds it.
  */
 async function withoutSeal(
-  { store, newest, self }: Found,
+  { store, newest, self }: RecoveryInput,
   id: PartitionId,
   names: ReadonlySet<string>,
-  known: ReadonlyMap<SegmentId, CopyRecord>,
+  known: ReadonlyMap<SegmentId, ReplicaRecord>,
 ): Promise<Segment[]> {
   const unknown = new Set<SegmentId>()
   for (const name of names) {
@@ -206,7 +210,7 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
 /**
  * Whether this disk is the segment's only replica. It must then have the whole segment, and anything missing is lost.
  */
-function isOfOneNode({ replicas }: Segment, { nodeId, diskId }: Found['self']): boolean {
+function isOfOneNode({ replicas }: Segment, { nodeId, diskId }: RecoveryInput['self']): boolean {
   const [only] = replicas
   return replicas.length === 1 && only?.nodeId === nodeId && only.diskId === diskId
 }

@@ -4,12 +4,12 @@
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import type { CopyFacts } from '../log/copy-facts.ts'
-import type { FoundCopy } from '../log/log-store.ts'
+import type { ReplicaFacts } from '../log/copy-facts.ts'
+import type { FoundReplica } from '../log/log-store.ts'
 import type { SealFile } from '../log/seal-file.ts'
-import type { CopyRecord } from '../log/segment-copy.ts'
+import type { ReplicaRecord } from '../log/segment-copy.ts'
 
-export function recordOfCopy(copy: FoundCopy, segment: Segment | undefined): CopyRecord {
+export function recordOfReplica(copy: FoundReplica, segment: Segment | undefined): ReplicaRecord {
   const { id, base, sealedEnd: end, leaderEpoch } = copy
   const isSealed = end !== null
   return {
@@ -25,7 +25,7 @@ export function recordOfCopy(copy: FoundCopy, segment: Segment | undefined): Cop
   }
 }
 
-export function recordOfChain(partition: PartitionId, segment: Segment): CopyRecord {
+export function recordOfChain(partition: PartitionId, segment: Segment): ReplicaRecord {
   const { id, base, end, state, leaderEpoch, createdAtMs, bytes, maxTimestamp } = segment
   return {
     id,
@@ -43,7 +43,7 @@ export function recordOfChain(partition: PartitionId, segment: Segment): CopyRec
 function factsOfChain(
   { topicId, index: partition }: PartitionId,
   { writeEpoch, leaderEpoch, end }: Segment,
-): CopyFacts {
+): ReplicaFacts {
   return {
     topicId,
     partition,
@@ -64,9 +64,9 @@ export function recordOfSeal(
   { topicId, index: partition }: PartitionId,
   { id, base }: { readonly id: SegmentId; readonly base: Offset },
   seal: SealFile,
-): CopyRecord {
+): ReplicaRecord {
   const { end, leaderEpoch, bytes, maxTimestamp } = seal.body
-  const facts: CopyFacts = {
+  const facts: ReplicaFacts = {
     topicId,
     partition,
     epoch: 0,

@@ -16,7 +16,7 @@ import type { Clock } from '../io/clock.ts'
 
 type Read = MessageOf<'read'>
 
-export interface CopyThrottleParts {
+export interface ReplicationThrottleDeps {
   readonly side: ThrottleSide
   readonly nodeId: NodeId
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -24,7 +24,7 @@ export interface CopyThrottleParts {
   readonly resendMs: number
 }
 
-export interface CopyRequest {
+export interface ReplicationRequest {
   /** The node that receives the segment. */
   readonly follower: NodeId
   readonly partition: PartitionId
@@ -41,23 +41,23 @@ const pieceSeconds = 0.05
 /** Unused allowance is kept for this long. */
 const burstSeconds = 0.2
 
-export class CopyThrottle {
-  readonly #parts: CopyThrottleParts
+export class ReplicationThrottle {
+  readonly #parts: ReplicationThrottleDeps
   /** In order of arrival. */
-  readonly #waiting = new Map<string, CopyRequest & { readonly sinceMs: number }>()
+  readonly #waiting = new Map<string, ReplicationRequest & { readonly sinceMs: number }>()
   /** Allowance reserved for requests whose responses are outstanding. */
   readonly #reserved = new Map<string, { readonly bytes: number; readonly sinceMs: number }>()
   /** Negative while more has been copied than the rate allows so far. */
   #allowanceBytes = 0
   #refilledMs: number
 
-  constructor(parts: CopyThrottleParts) {
+  constructor(parts: ReplicationThrottleDeps) {
     this.#parts = parts
     this.#refilledMs = parts.clock.monotonicMs()
   }
 
   /** Calls `proceed` at once if the replica is not throttled, and otherwise when the rate allows it. */
-  admit(request: CopyRequest): void {
+  admit(request: ReplicationRequest): void {
     const key = keyOf(request.follower, request.read.segment)
     if (this.#rateOf(request.partition) === Number.POSITIVE_INFINITY) {
       this.#waiting.delete(key)

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
-import { Formation } from './formation.ts'
+import { ClusterFormation } from './formation.ts'
 
 const clusterOf = (text: string) => text.padEnd(32, '0') as TopicId
 const ids = (...numbers: number[]) => numbers as NodeId[]
@@ -17,7 +17,7 @@ describe('a node with an empty data directory', () => {
     nodeId: number,
     answers: Readonly<Record<number, { clusterId: TopicId | null; members: NodeId[] }>>,
   ) => {
-    const formation = new Formation(nodeId as NodeId, ids(1, 2, 3))
+    const formation = new ClusterFormation(nodeId as NodeId, ids(1, 2, 3))
     for (const [from, answer] of Object.entries(answers)) formation.heard(Number(from) as NodeId, answer)
     return formation.outcome()
   }
@@ -43,7 +43,7 @@ describe('a node with an empty data directory', () => {
   })
 
   it('joins a cluster that has called it, unless a node of --peers has another', () => {
-    const formation = new Formation(1 as NodeId, ids(1, 2, 3))
+    const formation = new ClusterFormation(1 as NodeId, ids(1, 2, 3))
     formation.called(4 as NodeId, clusterOf('a'))
     formation.beginRound()
     for (const nodeId of ids(2, 3)) formation.heard(nodeId, empty)
@@ -72,11 +72,11 @@ class SimulatedNode {
   life = 0
   isRunning = false
   frozenUntilMs = 0
-  formation: Formation
+  formation: ClusterFormation
 
   constructor(id: number, members: readonly NodeId[]) {
     this.id = id as NodeId
-    this.formation = new Formation(this.id, members)
+    this.formation = new ClusterFormation(this.id, members)
   }
 }
 
@@ -85,14 +85,14 @@ class World {
   readonly prng: Prng
   readonly nodes: readonly SimulatedNode[]
   readonly #members: readonly NodeId[]
-  readonly #makeFormation: (nodeId: NodeId, members: readonly NodeId[]) => Formation
+  readonly #makeFormation: (nodeId: NodeId, members: readonly NodeId[]) => ClusterFormation
   #events: { readonly atMs: number; readonly run: () => void }[] = []
   readonly #cuts = new Map<string, number>()
   #clusters = 0
 
   constructor(
     seed: number,
-    makeFormation = (nodeId: NodeId, members: readonly NodeId[]) => new Formation(nodeId, members),
+    makeFormation = (nodeId: NodeId, members: readonly NodeId[]) => new ClusterFormation(nodeId, members),
     count?: number,
   ) {
     this.prng = new Prng(seed)
@@ -254,7 +254,7 @@ describe('nodes that found a cluster', () => {
       return broken
     }
     assert.equal(breaks(), 0)
-    class Forgetful extends Formation {
+    class Forgetful extends ClusterFormation {
       override told(): void {}
     }
     const forgetful = breaks((nodeId, members) => new Forgetful(nodeId, members))

@@ -19,7 +19,7 @@
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 
 /** Another node's response about itself. */
-export interface FormationAnswer {
+export interface FormationResponse {
   /** Null if its data directory is empty too. */
   readonly clusterId: TopicId | null
   /** All nodes in its `--peers`, including itself, sorted. */
@@ -32,10 +32,10 @@ export type FormationOutcome =
   /** `until` explains to the operator what has to happen. */
   | { readonly do: 'wait'; readonly until: string }
 
-export class Formation {
+export class ClusterFormation {
   readonly #nodeId: NodeId
   readonly #members: readonly NodeId[]
-  readonly #answers = new Map<NodeId, FormationAnswer>()
+  readonly #answers = new Map<NodeId, FormationResponse>()
   /** Clusters whose nodes have connected to this one. Unlike responses, these count in all later rounds. */
   readonly #calls = new Map<TopicId, NodeId>()
   #hasToldFounder = false
@@ -53,7 +53,7 @@ export class Formation {
   }
 
   /** Records a response to a query of this round. */
-  heard(from: NodeId, answer: FormationAnswer): void {
+  heard(from: NodeId, answer: FormationResponse): void {
     this.#answers.set(from, answer)
   }
 

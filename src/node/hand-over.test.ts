@@ -7,7 +7,7 @@ import { placeNext } from '../cluster/control/placement.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { TestCluster } from '../cluster/testing/cluster.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { HandOver } from './hand-over.ts'
+import { ShutdownHandOver } from './hand-over.ts'
 import type { NodeView } from './view.ts'
 
 /** Of three nodes the writer of a partition stops: who gets that, and who is asked to lead Raft. */
@@ -68,7 +68,7 @@ function leave({
     },
   }
   let isOver = false
-  new HandOver(view as unknown as NodeView, ports, 1000, () => (isOver = true)).start()
+  new ShutdownHandOver(view as unknown as NodeView, ports, 1000, () => (isOver = true)).start()
   clock.advance(isSlow ? 900 : 100)
   assert.ok(isOver)
   return { writer, leader, copies }

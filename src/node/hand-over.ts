@@ -9,8 +9,8 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
-import { isStored, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
-import { type Room, roomiest } from '../cluster/control/room.ts'
+import { isDiskless, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
+import { type FreeSpace, withMostFreeSpace } from '../cluster/control/room.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'
@@ -18,7 +18,7 @@ import type { NodeView } from './view.ts'
 export interface HandOverPorts {
   readonly chain: () => Chain | null
   readonly isStaying: (nodeId: NodeId) => boolean
-  readonly roomOf: (nodeId: NodeId) => Room
+  readonly roomOf: (nodeId: NodeId) => FreeSpace
   /**
    * Places the partition's next segment with `to` as the preferred writer. The result may name another node that has
    * more free space, or be null if no placement is possible.
@@ -49,7 +49,7 @@ const patientShare = 0.7
  */
 const leaderlessMsMax = 1000
 
-export class HandOver {
+export class ShutdownHandOver {
   readonly #node: NodeView
   readonly #ports: HandOverPorts
   readonly #deadlineMs: number
@@ -139,14 +139,14 @@ export class HandOver {
     const holders = replicas.map(({ nodeId }) => nodeId)
     const near = writing(holders)
     const isApart = holders.some(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
-    const able = near.length === 0 && (isApart || isStored(open)) ? writing(others) : near
+    const able = near.length === 0 && (isApart || isDiskless(open)) ? writing(others) : near
     return able[turn % Math.max(1, able.length)] ?? null
   }
 
   /** Filters for other nodes that are not leaving, and among those for the ones with free space, if any has some. */
   #ableOf(nodeIds: readonly NodeId[]): readonly NodeId[] {
     const staying = nodeIds.filter(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
-    return roomiest(staying, this.#ports.roomOf, 1)
+    return withMostFreeSpace(staying, this.#ports.roomOf, 1)
   }
 
   #handOverLead(nowMs: number): boolean {

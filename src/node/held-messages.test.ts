@@ -3,13 +3,13 @@ import { describe, it } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
 import type { ChainMessage } from '../chain/messages.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { HeldMessages } from './held-messages.ts'
+import { HeldPeerMessages } from './held-messages.ts'
 
 function setUp() {
   const clock = new ManualClock()
   const sent: string[] = []
   const memory = { holds: 0 }
-  const held = new HeldMessages(clock, (to, { type }) => sent.push(`${type} to ${to}, ${memory.holds} held`))
+  const held = new HeldPeerMessages(clock, (to, { type }) => sent.push(`${type} to ${to}, ${memory.holds} held`))
   const hold = () => {
     memory.holds++
     return () => memory.holds--

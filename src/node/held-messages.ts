@@ -18,7 +18,7 @@ const heldMsMax = 5
 
 type Send = (to: NodeId, message: ChainMessage) => void
 
-export class HeldMessages {
+export class HeldPeerMessages {
   readonly #clock: Clock
   readonly #send: Send
   readonly #held: { readonly to: NodeId; readonly message: ChainMessage }[] = []

@@ -8,7 +8,7 @@ import { nextBackoffMs } from '../base/backoff.ts'
 const waitMs = { min: 10_000, max: 600_000 }
 const soonMs = 3_600_000
 
-export class LastingRoom {
+export class FullDiskBackoff {
   #waitMs = waitMs.min
   #fullMs = Number.NEGATIVE_INFINITY
 

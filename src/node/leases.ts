@@ -20,11 +20,11 @@ import {
   holderStep,
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
-import type { Room } from '../cluster/control/room.ts'
-import { LastingRoom } from './lasting-room.ts'
+import type { FreeSpace } from '../cluster/control/room.ts'
+import { FullDiskBackoff } from './lasting-room.ts'
 import type { LoadMeter } from './load-meter.ts'
 import type { PeerMessage } from './peer-messages.ts'
-import type { Proposals } from './proposals.ts'
+import type { MetadataProposals } from './proposals.ts'
 import type { NodeView } from './view.ts'
 
 type Renewal = Omit<Extract<PeerMessage, { readonly type: 'renew' }>, 'type'>
@@ -46,11 +46,11 @@ export interface LeasePorts {
   readonly onLoad: (nodeId: NodeId, load: LoadReport) => BalanceStatus
 }
 
-export class Leases {
+export class NodeLeases {
   /** Whether this node can reach the object store. */
   reachesStore = true
   readonly #node: NodeView
-  readonly #proposals: Proposals
+  readonly #proposals: MetadataProposals
   readonly #ports: LeasePorts
   readonly #holder: Holder
   readonly grantor: Grantor
@@ -69,9 +69,9 @@ export class Leases {
   #isForEver = false
   /** The disk space that nodes have reported since this node became leader. */
   readonly #spaces = new Map<NodeId, Space>()
-  readonly #ownRoom = new LastingRoom()
+  readonly #ownRoom = new FullDiskBackoff()
 
-  constructor(node: NodeView, proposals: Proposals, ports: LeasePorts) {
+  constructor(node: NodeView, proposals: MetadataProposals, ports: LeasePorts) {
     this.#node = node
     this.#proposals = proposals
     this.#ports = ports
@@ -160,7 +160,7 @@ export class Leases {
     this.#hold({ type: 'granted', sentAtMs, knownThrough })
   }
 
-  roomOf(nodeId: NodeId): Room {
+  roomOf(nodeId: NodeId): FreeSpace {
     if (this.#full.includes(nodeId)) return 'none'
     return this.#wereFull.includes(nodeId) ? 'passing' : 'lasting'
   }

@@ -35,7 +35,7 @@ export interface LinkListener {
 }
 
 /** Executes a request at a node's broker. Resolves to null if the request expects no response. */
-export type AnswerLinkCall = (
+export type LinkCallHandler = (
   from: Peer,
   frame: ArrivedFrame,
 ) => Promise<(Rope & { readonly release?: () => void }) | null>
@@ -44,7 +44,7 @@ export type AnswerLinkCall = (
 interface Self {
   readonly peer: Peer
   readonly listener: LinkListener
-  readonly answerCall: AnswerLinkCall
+  readonly answerCall: LinkCallHandler
 }
 
 /** A connection between two nodes: opening, up, and then permanently down. */
@@ -53,14 +53,14 @@ interface Connection {
   readonly whenDown: Set<() => void>
 }
 
-export class Links {
+export class InProcessLinks {
   readonly carry: Carry
   /** The pool for frames in flight, as used for sockets. If null, each frame gets its own buffer. */
   readonly memory: BufferPool | null
   /** The nodes that the cluster begins with. */
   readonly founders: readonly NodeId[]
   readonly #nodeIds: Set<NodeId>
-  readonly #links = new Map<NodeId, Link>()
+  readonly #links = new Map<NodeId, InProcessLink>()
   /** Whether one node knows the other's address. A connection opens when either does; `meet` checks again. */
   finds: (from: NodeId, to: NodeId) => boolean = () => true
   /** Called with the size of every message, call and response. */
@@ -83,10 +83,10 @@ export class Links {
   }
 
   /** Creates the link for one incarnation of a node, which need not be a founder. */
-  linkOf(nodeId: NodeId, clock: Clock): Link {
+  linkOf(nodeId: NodeId, clock: Clock): InProcessLink {
     const others = this.founders.filter(other => other !== nodeId)
     this.#nodeIds.add(nodeId)
-    const link = new Link(this, nodeId, others, clock)
+    const link = new InProcessLink(this, nodeId, others, clock)
     this.#links.set(nodeId, link)
     return link
   }
@@ -117,18 +117,18 @@ export class Links {
     return (this.#sides.get(a) ?? 0) === (this.#sides.get(b) ?? 0)
   }
 
-  at(nodeId: NodeId): Link | undefined {
+  at(nodeId: NodeId): InProcessLink | undefined {
     return this.#links.get(nodeId)
   }
 }
 
-export class Link implements Network<PeerMessage>, Calls, Neighbors {
+export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
   /** The other founders, with placeholder addresses that cannot be connected to. */
   readonly addresses: readonly { readonly nodeId: NodeId; readonly host: string; readonly port: number }[]
   /** Never resolves, because these nodes all know each other. */
   readonly whenRefused = new Promise<never>(() => {})
   readonly nodeId: NodeId
-  readonly #links: Links
+  readonly #links: InProcessLinks
   readonly #clock: Clock
   readonly #connections = new Map<NodeId, Connection>()
   /** Null until it is opened, and once it is closed. */
@@ -138,7 +138,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
   #clusterId: TopicId | null = null
   #lostDisks: readonly DiskId[] = []
 
-  constructor(links: Links, nodeId: NodeId, others: readonly NodeId[], clock: Clock) {
+  constructor(links: InProcessLinks, nodeId: NodeId, others: readonly NodeId[], clock: Clock) {
     this.#links = links
     this.nodeId = nodeId
     this.#clock = clock
@@ -173,7 +173,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
   open(
     self: Omit<Peer, 'nodeId'> & { readonly clusterId?: TopicId },
     listener: LinkListener,
-    answerCall: AnswerLinkCall,
+    answerCall: LinkCallHandler,
   ): void {
     this.#clusterId = self.clusterId ?? null
     this.#disconnect()
@@ -269,7 +269,7 @@ export class Link implements Network<PeerMessage>, Calls, Neighbors {
     this.#connections.delete(nodeId)
   }
 
-  #connect(other: Link): void {
+  #connect(other: InProcessLink): void {
     const connection: Connection = { state: 'opening', whenDown: new Set() }
     this.#connections.set(other.nodeId, connection)
     other.#connections.set(this.nodeId, connection)

@@ -6,23 +6,23 @@ import type { NodeId } from '../base/ids.ts'
 import type { PartitionId, Placement, SealReason, Segment } from '../chain/segment.ts'
 import { segmentWriterConfig } from '../cluster/control/controller.ts'
 import { placeNext } from '../cluster/control/placement.ts'
-import type { Room } from '../cluster/control/room.ts'
+import type { FreeSpace } from '../cluster/control/room.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'
 
 type PlacementOrder = Extract<ChainOrder, { readonly type: 'placement' }>
 
-export interface Placing extends Pick<NodeView, 'metadata' | 'settings' | 'others' | 'peer'> {
+export interface PlacementContext extends Pick<NodeView, 'metadata' | 'settings' | 'others' | 'peer'> {
   /** Whether the node is reachable and not shutting down. */
   readonly isStaying: (nodeId: NodeId) => boolean
-  readonly roomOf: (nodeId: NodeId) => Room
+  readonly roomOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
 }
 
 /** Null when fewer nodes are alive than the topic needs in sync. `preferred` is the next writer, if possible. */
 export function placeNextSegment(
-  node: Placing,
+  node: PlacementContext,
   partition: PartitionId,
   reason: SealReason,
   avoid: readonly NodeId[] = [],
@@ -36,7 +36,7 @@ export function placeNextSegment(
 /**
  * With `tidelog.segment.writer=rotate`, returns the node that writes next after a roll by size or age. Otherwise null.
  */
-function rotatesTo(node: Placing, { topicId }: PartitionId, reason: SealReason): NodeId | null {
+function rotatesTo(node: PlacementContext, { topicId }: PartitionId, reason: SealReason): NodeId | null {
   if (reason !== 'size' && reason !== 'age') return null
   const own = node.metadata.topics.get(topicId)?.configs.get(segmentWriterConfig)
   if ((own ?? node.settings.controller.segmentWriter) !== 'rotate') return null
@@ -53,7 +53,7 @@ function rotatesTo(node: Placing, { topicId }: PartitionId, reason: SealReason):
  * at once, be ordered to add it again, and keep rolling segments for as long as the network partition lasts.
  */
 export function withinReach(
-  node: Placing,
+  node: PlacementContext,
   unreachable: ReadonlySet<NodeId>,
   order: PlacementOrder,
 ): PlacementOrder | null {

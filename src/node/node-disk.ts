@@ -2,22 +2,22 @@
  * The production implementation of a node's disk. It routes Raft's records, the identity and the segment replicas to
  * their stores.
  */
-import { isPassing, systemCode } from '../base/errors.ts'
+import { isTransient, systemCode } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
 import { inLife, type NodeIdentity, saveIdentity } from '../cluster/identity.ts'
 import type { RaftStore } from '../cluster/raft-store.ts'
-import type { RefusedDisk } from '../cluster/refused-disk.ts'
+import type { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { sleep } from '../io/clock.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { Node } from './node.ts'
-import type { BootIdentity, NodeStore, RaftSave } from './ports.ts'
-import type { StoredCopies } from './stored-copies.ts'
+import type { IncarnationIdentity, NodeStore, RaftSave } from './ports.ts'
+import type { LocalReplicas } from './stored-copies.ts'
 
-export interface NodeDiskParts {
+export interface NodeDiskDeps {
   readonly store: LogStore
-  readonly copies: StoredCopies
+  readonly copies: LocalReplicas
   readonly raft: RaftStore
   readonly identity: NodeIdentity
   readonly wasClean: boolean
@@ -30,11 +30,11 @@ const retryMs = 100
 const ioErrorsMax = 10
 
 export class NodeDisk implements NodeStore {
-  readonly #parts: NodeDiskParts
+  readonly #parts: NodeDiskDeps
   /** The identity as last saved, or as it is about to be saved. */
   #identity: Promise<NodeIdentity>
 
-  constructor(parts: NodeDiskParts) {
+  constructor(parts: NodeDiskDeps) {
     this.#parts = parts
     this.#identity = Promise.resolve(parts.identity)
   }
@@ -63,7 +63,7 @@ export class NodeDisk implements NodeStore {
   }
 
   /** Records that the cluster has refused this disk. Resolves when that is durable. */
-  async noteRefusal({ hasLostState }: RefusedDisk): Promise<void> {
+  async noteRefusal({ hasLostState }: RefusedDiskError): Promise<void> {
     this.#note({ wasRefused: true, ...(hasLostState && { hasLostState }) })
     await this.#identity
   }
@@ -83,7 +83,7 @@ export class NodeDisk implements NodeStore {
     this.#parts.raft.save(save, write => this.#parts.node().raftSaved(write))
   }
 
-  saveIdentity(boot: BootIdentity): void {
+  saveIdentity(boot: IncarnationIdentity): void {
     const { node, fail } = this.#parts
     this.#identity = this.#identity.then(async before => {
       const { nodeId, diskId, confirmed, attempted } = boot
@@ -105,7 +105,7 @@ export class NodeDisk implements NodeStore {
       try {
         return await store.whenRoom(() => saveIdentity(store.io.disk, identity))
       } catch (error) {
-        if (!isPassing(error) || (systemCode(error) === 'EIO' && ++ioErrors === ioErrorsMax)) throw error
+        if (!isTransient(error) || (systemCode(error) === 'EIO' && ++ioErrors === ioErrorsMax)) throw error
         await sleep(store.io.clock, retryMs)
       }
     }

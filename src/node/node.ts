@@ -13,39 +13,39 @@ import type { Chain } from '../chain/core.ts'
 import type { ProposalOutcome } from '../chain/events.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Command } from '../cluster/commands.ts'
-import type { Room } from '../cluster/control/room.ts'
+import type { FreeSpace } from '../cluster/control/room.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { hasLeft } from '../cluster/departures.ts'
 import { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
-import { lostStateText, RefusedDisk } from '../cluster/refused-disk.ts'
+import { lostStateText, RefusedDiskError } from '../cluster/refused-disk.ts'
 import { encodeMetadata, encodeMetadataInSteps } from '../cluster/snapshot.ts'
-import { inTurns } from '../io/steps.ts'
+import { runSteps } from '../io/steps.ts'
 import type { Snapshot } from '../raft/events.ts'
 import { isVoter, type Membership } from '../raft/membership.ts'
 import type { RaftEntry } from '../raft/storage.ts'
 import { peerVersions } from '../wire/kinds.ts'
 import { AppliedMetadata } from './applied-metadata.ts'
-import { CatchUp } from './catch-up.ts'
+import { LinearizableReads } from './catch-up.ts'
 import { ChainDriver } from './chain-driver.ts'
-import { ControlLoop } from './control-loop.ts'
-import { HandOver, type HandOverPorts } from './hand-over.ts'
-import { Leases } from './leases.ts'
+import { ControllerLoop } from './control-loop.ts'
+import { type HandOverPorts, ShutdownHandOver } from './hand-over.ts'
+import { NodeLeases } from './leases.ts'
 import { LoadMeter } from './load-meter.ts'
 import { placeNextSegment, withinReach } from './next-segment.ts'
 import { NodePartitions } from './partitions.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import { PeerStates } from './peer-states.ts'
-import type { BootIdentity, NodePorts, NodeSettings, NodeStart } from './ports.ts'
-import { Proposals } from './proposals.ts'
+import type { IncarnationIdentity, NodePorts, NodeSettings, NodeStart } from './ports.ts'
+import { MetadataProposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
-import { Registration } from './registration.ts'
+import { NodeRegistration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
-import { livesInStore, StoredMetadata } from './stored-metadata.ts'
+import { isDurableInStore, StoredMetadata } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
-import { Witnesses } from './witnesses.ts'
+import { LostWriteWitnesses } from './witnesses.ts'
 
 /**
  * How long a lease may lapse before the node counts as partitioned: during a controller election, and (`slownessMsMax`)
@@ -64,13 +64,13 @@ export class Node implements NodeView {
   readonly #applied: AppliedMetadata
   readonly #raft: RaftDriver
   readonly #chain: ChainDriver
-  readonly #proposals: Proposals
-  readonly #registration: Registration
-  readonly #leases: Leases
-  readonly #control: ControlLoop
-  readonly #reads: CatchUp
+  readonly #proposals: MetadataProposals
+  readonly #registration: NodeRegistration
+  readonly #leases: NodeLeases
+  readonly #control: ControllerLoop
+  readonly #reads: LinearizableReads
   readonly #peers = new PeerStates()
-  readonly #witnesses: Witnesses
+  readonly #witnesses: LostWriteWitnesses
   readonly #ticker: Ticker
   #isLeaving = false
   #stopping: Promise<void> | null = null
@@ -96,7 +96,7 @@ export class Node implements NodeView {
       isPaced: () => ports.store.isPaced === true,
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
-    this.#witnesses = new Witnesses(this)
+    this.#witnesses = new LostWriteWitnesses(this)
     const { electionTicks } = settings.raft
     this.#raft = new RaftDriver({
       self: { nodeId: identity.nodeId, diskId: identity.diskId },
@@ -126,8 +126,8 @@ export class Node implements NodeView {
       },
       drawElectionTicks: () => electionTicks + draw(this, electionTicks),
     })
-    this.#proposals = new Proposals(this, this.#raft)
-    this.#reads = new CatchUp(this, this.#raft)
+    this.#proposals = new MetadataProposals(this, this.#raft)
+    this.#reads = new LinearizableReads(this, this.#raft)
     this.#chain = new ChainDriver({
       settings: settings.chain,
       isRestored: start.isRestored === true,
@@ -146,7 +146,7 @@ export class Node implements NodeView {
       enter: task => this.#enter(task),
       fail: error => this.#fail(error),
     })
-    this.#registration = new Registration(this, this.#proposals, start, {
+    this.#registration = new NodeRegistration(this, this.#proposals, start, {
       onRegistered: () => this.#onRegistered(),
       onRenamed: () => hooks.onRenamed?.(this.peer),
       onRefused: (sentence, cause) => this.#halt(sentence, cause),
@@ -155,7 +155,7 @@ export class Node implements NodeView {
     // A standalone broker treats every topic on its disk as known. No other node can confirm a deletion, and its disk
     // may have lost the topic's metadata.
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
-    this.#leases = new Leases(this, this.#proposals, {
+    this.#leases = new NodeLeases(this, this.#proposals, {
       mayRenewSeldom: () => this.#ticker.isResting || !isVoter(this.#raft.membership, this.peer),
       unconfirmedMs: () => this.#raft.unconfirmedMs,
       onLease: untilMs => this.#chain.lease(untilMs, isKnown),
@@ -165,7 +165,7 @@ export class Node implements NodeView {
     })
     this.#leases.applied(this.applied)
     const parts = { raft: this.#raft, proposals: this.#proposals, leases: this.#leases }
-    this.#control = new ControlLoop(this, parts, {
+    this.#control = new ControllerLoop(this, parts, {
       isLeaving: nodeId => this.isLeaving(nodeId),
       onOrder: order => this.#obey(order),
     })
@@ -271,7 +271,7 @@ export class Node implements NodeView {
     return this.#peers.isLeaving(nodeId, this.metadata)
   }
 
-  readonly roomOf = (nodeId: NodeId): Room => this.#leases.roomOf(nodeId)
+  readonly roomOf = (nodeId: NodeId): FreeSpace => this.#leases.roomOf(nodeId)
 
   /** Whether a node has reported that it cannot write to the object store while other nodes can. */
   readonly lacksStore = (nodeId: NodeId): boolean => this.#leases.lacksStore(nodeId)
@@ -311,7 +311,7 @@ export class Node implements NodeView {
       onEnd()
     }
     if (this.#isOver || this.chain === null) end()
-    else this.#enter(() => new HandOver(this, this.#handOverPorts(), timeoutMs, end).start())
+    else this.#enter(() => new ShutdownHandOver(this, this.#handOverPorts(), timeoutMs, end).start())
   }
 
   /** Stops at once, without notifying other nodes. */
@@ -384,7 +384,7 @@ export class Node implements NodeView {
     this.#enter(() => this.#chain.feed({ type: 'written', segment, end, isSynced }))
   }
 
-  identitySaved(identity: BootIdentity): void {
+  identitySaved(identity: IncarnationIdentity): void {
     this.#enter(() => this.#registration.saved(identity))
   }
 
@@ -405,11 +405,11 @@ export class Node implements NodeView {
     const { clock } = this.ports
     const deadlineMs = clock.monotonicMs() + timeoutMs
     // The command may remove the last diskless topic.
-    const wasInStore = livesInStore(this.metadata)
+    const wasInStore = isDurableInStore(this.metadata)
     return new Promise((resolve, reject) => {
       const onEnd: Request['onEnd'] = result => {
         if (typeof result === 'string') reject(requestError(result))
-        else if (!this.stored.mustPrecede(command, result) || !(wasInStore || livesInStore(this.metadata)))
+        else if (!this.stored.mustPrecede(command, result) || !(wasInStore || isDurableInStore(this.metadata)))
           resolve(result)
         else
           this.stored
@@ -459,7 +459,7 @@ export class Node implements NodeView {
   async saveSnapshot(): Promise<LogIndex> {
     const { metadata, applied } = this
     if (applied > this.#raft.snapshotIndex && !this.#isOver) {
-      const data = await inTurns(this.ports.clock, encodeMetadataInSteps(metadata))
+      const data = await runSteps(this.ports.clock, encodeMetadataInSteps(metadata))
       // Skip this if a snapshot from the leader has meanwhile replaced that state, and perhaps its history.
       if (metadata === this.metadata) this.#enter(() => this.#raft.keepSnapshot(applied, data))
     }
@@ -523,14 +523,14 @@ export class Node implements NodeView {
     this.ports.hooks.onHalt(error instanceof Error ? error.message : String(error), error)
   }
 
-  #halt(sentence: string, cause?: RefusedDisk): void {
+  #halt(sentence: string, cause?: RefusedDiskError): void {
     this.end()
     this.ports.hooks.onHalt(sentence, cause)
   }
 
   #haltWithLostState(): void {
     const sentence = lostStateText(this.peer.nodeId)
-    this.#halt(sentence, new RefusedDisk(sentence, true))
+    this.#halt(sentence, new RefusedDiskError(sentence, true))
   }
 
   #receive(from: Peer, message: PeerMessage): void {

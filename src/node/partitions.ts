@@ -9,8 +9,8 @@ import type { Acks, NewBatch } from '../chain/events.ts'
 import type { Role } from '../chain/queries.ts'
 import type { PartitionId, SealReason, Segment } from '../chain/segment.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
-import { type ChainDriver, committedHere, type OnResult } from './chain-driver.ts'
-import { type Placing, placeNextSegment } from './next-segment.ts'
+import { type ChainDriver, localCommitOffset, type OnResult } from './chain-driver.ts'
+import { type PlacementContext, placeNextSegment } from './next-segment.ts'
 import type { NodeView } from './view.ts'
 
 /** An error inside the chain core stops the node. */
@@ -19,7 +19,7 @@ interface Guard {
   fail(error: unknown): void
 }
 
-type Owner = Placing & Pick<NodeView, 'ports'> & { readonly isOver: boolean }
+type Owner = PlacementContext & Pick<NodeView, 'ports'> & { readonly isOver: boolean }
 
 export class NodePartitions {
   readonly #node: Owner
@@ -109,7 +109,7 @@ export class NodePartitions {
     const record = this.segmentRecord(partition, id)
     if (record !== null && record.end !== null) return record.end
     const { chain } = this.#driver
-    return chain === null ? null : committedHere(chain, id, record !== null)
+    return chain === null ? null : localCommitOffset(chain, id, record !== null)
   }
 
   /** Passes the current metadata records of these partitions to the chain core. */

@@ -47,7 +47,7 @@ export type RaftSave = Extract<RaftEffect, { do: 'persist' | 'saveSnapshot' }>
  * Identifies the disk and the node's incarnations that it knows of. `attempted` is saved before the cluster is asked to
  * register that incarnation, and `confirmed` afterwards.
  */
-export interface BootIdentity {
+export interface IncarnationIdentity {
   readonly nodeId: NodeId
   readonly diskId: Peer['diskId']
   readonly confirmed: number
@@ -71,7 +71,7 @@ export interface NodeStore extends SegmentStore {
    * once.
    */
   write(write: number, record: ChainRecord): void
-  saveIdentity(identity: BootIdentity): void
+  saveIdentity(identity: IncarnationIdentity): void
   /** True while the disk is full. Other nodes then send this one no new work if they can avoid it. */
   readonly isFull: boolean
   /**
@@ -171,7 +171,7 @@ export interface NodeSettings {
 /** The state with which a node starts. */
 export interface NodeStart {
   readonly settings: NodeSettings
-  readonly identity: BootIdentity
+  readonly identity: IncarnationIdentity
   /** The Raft state recovered from disk. */
   readonly raft: RaftOptions['restored']
   /** The members of a newly founded cluster; empty for a joining node. Used only if `raft` names no members. */

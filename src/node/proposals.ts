@@ -10,7 +10,7 @@ import { randomId } from '../cluster/identity.ts'
 import { isTooOld, type Outcome } from '../cluster/outcome.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { RaftDriver } from './raft-driver.ts'
-import { type Request, type RequestFailure, Requests } from './requests.ts'
+import { PendingMetadataRequests, type Request, type RequestFailure } from './requests.ts'
 import { draw, type NodeView } from './view.ts'
 
 type Propose = Extract<PeerMessage, { type: 'propose' }>
@@ -24,10 +24,10 @@ interface ChainRequest {
 /** When this many requests of the chain core are remembered, the finished ones are removed. */
 const chainRequestsMax = 1000
 
-export class Proposals {
+export class MetadataProposals {
   readonly #node: NodeView
   readonly #raft: RaftDriver
-  readonly #requests: Requests
+  readonly #requests: PendingMetadataRequests
   /** For each request that this leader accepted from another node, the node to notify of the outcome. */
   readonly #origins = new Map<TopicId, NodeId>()
   /**
@@ -43,7 +43,9 @@ export class Proposals {
   constructor(node: NodeView, raft: RaftDriver) {
     this.#node = node
     this.#raft = raft
-    this.#requests = new Requests(node.settings.proposeTimeoutMs, (request, to) => this.#send(request, to))
+    this.#requests = new PendingMetadataRequests(node.settings.proposeTimeoutMs, (request, to) =>
+      this.#send(request, to),
+    )
   }
 
   /** Whether no request is waiting for a response. */

@@ -16,10 +16,10 @@ import type { Effect, RaftEvent, RaftOptions, RefusalReason, Role, Snapshot, Tok
 import { contradictsCommitted } from '../raft/generations.ts'
 import { lastIndex } from '../raft/log.ts'
 import type { Member, Membership, MembershipChange } from '../raft/membership.ts'
-import { isSound } from '../raft/message-check.ts'
+import { isValidMessage } from '../raft/message-check.ts'
 import type { Message } from '../raft/messages.ts'
 import type { RaftEntry } from '../raft/storage.ts'
-import { ConfirmedLead } from './confirmed-lead.ts'
+import { ConfirmedLeadership } from './confirmed-lead.ts'
 import type { RaftSave } from './ports.ts'
 
 /** The state machine to which entries are applied. It also receives Raft's other notifications. */
@@ -74,7 +74,7 @@ export class RaftDriver {
   /** Proposals that the core has not yet accepted or refused. */
   readonly #asked = new Map<Token, OnRefused>()
   readonly #reads = new Map<Token, OnRead>()
-  readonly #confirmed: ConfirmedLead
+  readonly #confirmed: ConfirmedLeadership
   #applied: LogIndex
 
   constructor(options: RaftDriverOptions) {
@@ -82,7 +82,7 @@ export class RaftDriver {
     const { self, settings, restored, initialMembership, drawElectionTicks } = options
     this.#raft = createRaft({ self, settings, restored, initialMembership, electionTicks: drawElectionTicks() })
     this.#applied = appliedOf(this.#raft)
-    this.#confirmed = new ConfirmedLead(options.clock)
+    this.#confirmed = new ConfirmedLeadership(options.clock)
   }
 
   get status(): RaftStatus {
@@ -148,11 +148,11 @@ export class RaftDriver {
     // A heartbeat never commits more than the follower has acknowledged. If it is ahead of the log, entries were lost,
     // and the leader will never resend them.
     const isAhead = message.type === 'heartbeat' && message.term >= this.#raft.term && message.commit > this.last
-    if (isAhead && isSound(message) && this.#isSelf(message.to)) {
+    if (isAhead && isValidMessage(message) && this.#isSelf(message.to)) {
       this.#options.machine.onLostEntries()
       return
     }
-    if (contradictsCommitted(this.#raft, message) && isSound(message) && this.#isSelf(message.to)) {
+    if (contradictsCommitted(this.#raft, message) && isValidMessage(message) && this.#isSelf(message.to)) {
       this.#applied = 0 as LogIndex
       this.feed({ type: 'forget', data: this.#options.machine.encodeEmpty() })
     }

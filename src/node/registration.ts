@@ -12,9 +12,9 @@ import type { TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import { type Command, elastic, newestFeatureLevel } from '../cluster/commands.ts'
 import type { Outcome } from '../cluster/outcome.ts'
-import { drainedAdvice, RefusedDisk, standaloneAdvice } from '../cluster/refused-disk.ts'
-import type { BootIdentity, NodeStart } from './ports.ts'
-import type { Proposals } from './proposals.ts'
+import { drainedAdvice, RefusedDiskError, standaloneAdvice } from '../cluster/refused-disk.ts'
+import type { IncarnationIdentity, NodeStart } from './ports.ts'
+import type { MetadataProposals } from './proposals.ts'
 import type { RequestFailure } from './requests.ts'
 import type { NodeView } from './view.ts'
 
@@ -22,7 +22,7 @@ export interface RegistrationHooks {
   readonly onRegistered: () => void
   /** The node continues with a different incarnation than it first announced. */
   readonly onRenamed: () => void
-  readonly onRefused: (sentence: string, cause?: RefusedDisk) => void
+  readonly onRefused: (sentence: string, cause?: RefusedDiskError) => void
   readonly onTakeBack: () => void
 }
 
@@ -34,13 +34,13 @@ const refusedMsMax = 60_000
 /** The retry interval. The node that receives the request may not know a leader yet. */
 const askMs = 100
 
-export class Registration {
+export class NodeRegistration {
   readonly #node: NodeView
-  readonly #proposals: Proposals
+  readonly #proposals: MetadataProposals
   readonly #start: Pick<NodeStart, 'addresses' | 'rack' | 'role' | 'wasClean' | 'isRestored' | 'takesBack'>
   readonly #hooks: RegistrationHooks
   /** The identity on disk before this attempt. */
-  #before: BootIdentity
+  #before: IncarnationIdentity
   #incarnation: number
   #request: TopicId
   isRegistered = false
@@ -48,11 +48,11 @@ export class Registration {
   #refusedSinceMs: number | null = null
   /** One more than the highest incarnation that this node id is known to have had. */
   #free = 0
-  #refusal: string | RefusedDisk | null = null
+  #refusal: string | RefusedDiskError | null = null
   #takeBack: 'due' | 'under way' | 'over'
   #needsLevel: boolean
 
-  constructor(node: NodeView, proposals: Proposals, start: NodeStart, hooks: RegistrationHooks) {
+  constructor(node: NodeView, proposals: MetadataProposals, start: NodeStart, hooks: RegistrationHooks) {
     this.#node = node
     this.#proposals = proposals
     this.#start = start
@@ -84,7 +84,7 @@ export class Registration {
   }
 
   /** Called for each completed save of the identity, in order. */
-  saved(identity: BootIdentity): void {
+  saved(identity: IncarnationIdentity): void {
     if (typeof this.#refusal === 'string') this.#hooks.onRefused(this.#refusal)
     else if (this.#refusal !== null) this.#hooks.onRefused(this.#refusal.message, this.#refusal)
     else if (!this.isRegistered && identity.attempted === this.#incarnation) this.#ask()
@@ -219,9 +219,9 @@ export class Registration {
     }
   }
 
-  #refusalOf({ error, message }: Extract<Outcome, { readonly ok: false }>): string | RefusedDisk {
+  #refusalOf({ error, message }: Extract<Outcome, { readonly ok: false }>): string | RefusedDiskError {
     if (error !== 'STALE' || this.#before.confirmed === 0) return message
-    return this.#node.others.length > 0 ? new RefusedDisk(message) : `${message}. ${standaloneAdvice}`
+    return this.#node.others.length > 0 ? new RefusedDiskError(message) : `${message}. ${standaloneAdvice}`
   }
 
   /**
@@ -248,7 +248,7 @@ export class Registration {
    * Restores the earlier identity, because a refused incarnation must not count. Otherwise each start of a stale
    * directory would bring it closer to the recorded incarnation.
    */
-  #giveUp(refusal: string | RefusedDisk): void {
+  #giveUp(refusal: string | RefusedDiskError): void {
     this.#refusal = refusal
     this.#node.ports.store.saveIdentity(this.#before)
   }

@@ -41,7 +41,7 @@ interface Waiting {
 /** How many timed-out requests still accept a late outcome. Beyond that, the oldest are forgotten. */
 const overdueMax = 1000
 
-export class Requests {
+export class PendingMetadataRequests {
   readonly #waiting = new Map<TopicId, Waiting>()
   #overdue = 0
   readonly #repeatMs: number

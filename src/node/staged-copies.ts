@@ -10,7 +10,7 @@
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Partition, PartitionId, Segment } from '../chain/segment.ts'
 import type { Disk } from '../io/disk.ts'
-import type { Descriptors } from '../log/descriptors.ts'
+import type { FileDescriptorCache } from '../log/descriptors.ts'
 import type { FileNow } from '../log/files-now.ts'
 import { removeSegmentFiles } from '../log/partition-files.ts'
 import { folderOfPartition, segmentPath } from '../log/paths.ts'
@@ -21,18 +21,18 @@ export interface Staged {
   readonly base: Offset
 }
 
-export interface StagedParts {
+export interface StagedDeps {
   readonly disk: Disk
-  readonly descriptors: Descriptors
+  readonly descriptors: FileDescriptorCache
 }
 
-export class StagedCopies {
-  readonly #parts: StagedParts
+export class StagedReplicas {
+  readonly #parts: StagedDeps
   readonly #staged = new Map<SegmentId, Staged>()
   /** Staged replicas that the previous incarnation left. */
   readonly #former = new Map<SegmentId, Staged>()
 
-  constructor(parts: StagedParts) {
+  constructor(parts: StagedDeps) {
     this.#parts = parts
   }
 
@@ -99,7 +99,7 @@ const none: readonly Segment[] = []
  * Removes the files of a staged replica, even an unfinished one. If the topic is deleted, the folder is removed with
  * its last file.
  */
-export async function removeStaged(parts: StagedParts, { partition, ...segment }: Staged): Promise<void> {
+export async function removeStaged(parts: StagedDeps, { partition, ...segment }: Staged): Promise<void> {
   const folder = folderOfPartition(partition.topicId, partition.index)
   const path = segmentPath(folder, segment)
   await removeSegmentFiles(parts, folder, [`${path}.log.tmp`, `${path}.seal.tmp`, `${path}.log`], [`${path}.seal`])

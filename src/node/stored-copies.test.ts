@@ -9,14 +9,14 @@ import type { LogStore } from '../log/log-store.ts'
 import { openStore, smallStore, testBatch, topicId } from '../log/testing/log.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { batchCrcMatches } from '../wire/record-batch.ts'
-import { StoredCopies } from './stored-copies.ts'
+import { LocalReplicas } from './stored-copies.ts'
 
 function copiesIn(
   store: LogStore,
   written: (through: number) => void = () => {},
   requestBytesMax?: number,
-): StoredCopies {
-  return new StoredCopies({
+): LocalReplicas {
+  return new LocalReplicas({
     store,
     settingsOf: () => ({ indexIntervalBytes: 4096, isRelaxed: false, hasCommits: false, fileDeleteDelayMs: 0 }),
     node: () => ({ partitions: { segmentRecord: () => null, committedEnd: () => null }, written }) as never,
@@ -139,7 +139,7 @@ test('two readers that take the same answer from each other leave the event loop
   const loaded = () => {
     if (isWaiting && ++loads < 1000) askTwice()
   }
-  const copies = new StoredCopies({
+  const copies = new LocalReplicas({
     store,
     settingsOf: () => assert.fail('no replica is opened'),
     node: () => ({ loaded }) as never,

@@ -4,10 +4,10 @@
  * read meanwhile.
  */
 import { holdMemory } from '../base/buffer-pool.ts'
-import { isPassing, TidelogError } from '../base/errors.ts'
+import { isTransient, TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
-import { NewestMap } from '../base/newest-map.ts'
+import { BoundedMap } from '../base/newest-map.ts'
 import { flattenRope, type Rope, ropeOf } from '../base/rope.ts'
 import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Batch } from '../chain/messages.ts'
@@ -16,7 +16,15 @@ import { type Partition, type PartitionId, type PartitionKey, partitionKey, type
 import { type Later, later, type ReplicaChecks, type SegmentFacts, type SegmentStore } from '../chain/store.ts'
 import { sleep, type Timer } from '../io/clock.ts'
 import type { CachedBatch } from '../log/batches-in-memory.ts'
-import { appendToCopy, cutCopy, dropCopy, fenceCopy, learnOfCopy, openCopy, sealCopy } from '../log/copies.ts'
+import {
+  appendToReplica,
+  dropReplica,
+  fenceReplica,
+  openReplica,
+  sealReplica,
+  truncateReplica,
+  updateReplica,
+} from '../log/copies.ts'
 import { forwardedShare } from '../log/forwarding.ts'
 import { type CachedBytes, lend, type Slab } from '../log/log-cache.ts'
 import type { LogStore } from '../log/log-store.ts'
@@ -25,19 +33,19 @@ import { PartitionLog } from '../log/partition-log.ts'
 import { segmentPath } from '../log/paths.ts'
 import type { ProducerState } from '../log/producers.ts'
 import { type LocalLog, producersAtBaseOf, producersAtEndOf } from '../log/replay.ts'
-import { type CopyRecord, SegmentCopy } from '../log/segment-copy.ts'
+import { type ReplicaRecord, SegmentReplica } from '../log/segment-copy.ts'
 import { segmentSummary } from '../log/segment-summary.ts'
-import { WriteOrder } from '../log/write-order.ts'
+import { DurableWriteTracker } from '../log/write-order.ts'
 import { type BatchHeader, readBatchHeader } from '../wire/record-batch.ts'
 import { recordOfChain } from './copy-records.ts'
 import type { Node } from './node.ts'
-import { StagedCopies } from './staged-copies.ts'
+import { StagedReplicas } from './staged-copies.ts'
 
 /**
  * The settings of a partition's log. They are fetched on each use, because configs change. An unknown topic gets the
  * defaults.
  */
-export interface CopySettings {
+export interface ReplicaSettings {
   readonly indexIntervalBytes: number
   readonly isRelaxed: boolean
   readonly hasCommits: boolean
@@ -49,13 +57,13 @@ export interface CopySettings {
  * batches this way.
  */
 export interface CacheWatcher {
-  opened(partition: PartitionId, copy: SegmentCopy): void
-  appended(copy: SegmentCopy, batch: Batch, bytes: Rope): void
+  opened(partition: PartitionId, copy: SegmentReplica): void
+  appended(copy: SegmentReplica, batch: Batch, bytes: Rope): void
 }
 
-export interface StoredCopiesParts {
+export interface LocalReplicasDeps {
   readonly store: LogStore
-  readonly settingsOf: (topicId: TopicId) => CopySettings
+  readonly settingsOf: (topicId: TopicId) => ReplicaSettings
   /** Available by the time the store is first used. */
   readonly node: () => Pick<Node, 'metadata' | 'partitions' | 'written' | 'writtenEarly' | 'loaded'>
   readonly fail: (error: unknown) => void
@@ -77,7 +85,7 @@ export interface StoredCopiesParts {
  * A produced batch to which this node assigns offsets. Its bytes move into the log cache, and replication sends them
  * from there.
  */
-export class NewPayload implements BatchPayload {
+export class ProducedBatchPayload implements BatchPayload {
   readonly header: BatchHeader
   readonly mayWait: boolean
   bytes: Rope
@@ -109,12 +117,12 @@ export class NewPayload implements BatchPayload {
   }
 }
 
-interface Stored {
+interface LocalReplica {
   readonly log: PartitionLog
-  readonly copy: SegmentCopy
+  readonly copy: SegmentReplica
 }
 
-interface Leaving {
+interface DroppedReplicaFiles {
   readonly log: PartitionLog
 }
 
@@ -140,34 +148,34 @@ const stuckCacheShare = 1 / 4
  */
 const stuckRequestShare = 1 / 4
 
-export class StoredCopies implements SegmentStore {
-  readonly writes: WriteOrder
+export class LocalReplicas implements SegmentStore {
+  readonly writes: DurableWriteTracker
   checks: ReplicaChecks | undefined
   cacheWatcher: CacheWatcher | null = null
-  readonly #parts: StoredCopiesParts
+  readonly #parts: LocalReplicasDeps
   readonly #logs = new Map<PartitionKey, PartitionLog>()
-  readonly #copies = new Map<SegmentId, Stored>()
+  readonly #copies = new Map<SegmentId, LocalReplica>()
   /** Dropped replicas whose files still exist. */
-  readonly #leaving = new Map<SegmentId, Leaving>()
+  readonly #leaving = new Map<SegmentId, DroppedReplicaFiles>()
   /** The timers for the delayed deletion of dropped replicas' files. */
   readonly #removals = new Map<Timer, () => Promise<void>>()
   /** Written by compaction, and not in the chain yet. */
-  readonly staged: StagedCopies
+  readonly staged: StagedReplicas
   #isClosed = false
   readonly #fetching = new Set<string>()
   /** True while the core is being notified of a loaded result, and is handling the messages that waited for one. */
   #isDelivering = false
-  readonly #fetched = new NewestMap<string, Fetched>(fetchedMax)
+  readonly #fetched = new BoundedMap<string, Fetched>(fetchedMax)
 
-  constructor(parts: StoredCopiesParts) {
+  constructor(parts: LocalReplicasDeps) {
     this.#parts = parts
     const { store, node } = parts
-    this.writes = new WriteOrder(
+    this.writes = new DurableWriteTracker(
       write => node().written(write),
       (batch, isSynced) => node().writtenEarly(batch.copy.id, batch.end, isSynced),
     )
     store.onCommitted = () => this.writes.tell()
-    this.staged = new StagedCopies({ disk: store.io.disk, descriptors: store.descriptors })
+    this.staged = new StagedReplicas({ disk: store.io.disk, descriptors: store.descriptors })
   }
 
   // ── partitions
@@ -199,7 +207,7 @@ export class StoredCopies implements SegmentStore {
   /** Recovers a partition's log from what was found at startup. */
   async recover(
     partition: PartitionId,
-    records: readonly CopyRecord[],
+    records: readonly ReplicaRecord[],
     { logStartOffset, names }: { readonly logStartOffset: Offset; readonly names: ReadonlySet<string> },
   ): Promise<void> {
     const log = await PartitionLog.recover(this.#optionsOf(partition), records, logStartOffset, names)
@@ -215,21 +223,21 @@ export class StoredCopies implements SegmentStore {
   }
 
   /** Opens the complete files of a sealed segment that compaction or a repair has written. */
-  load(partition: PartitionId, segment: Segment): SegmentCopy {
+  load(partition: PartitionId, segment: Segment): SegmentReplica {
     const log = this.logOf(partition)
     const { descriptors } = log.store
     const path = segmentPath(log.folder, segment)
-    const copy = SegmentCopy.flushed({ record: recordOfChain(partition, segment), path, descriptors, seal: null })
+    const copy = SegmentReplica.flushed({ record: recordOfChain(partition, segment), path, descriptors, seal: null })
     log.insert(copy)
     this.#copies.set(copy.id, { log, copy })
     return copy
   }
 
-  find(id: SegmentId): Stored | undefined {
+  find(id: SegmentId): LocalReplica | undefined {
     return this.#copies.get(id)
   }
 
-  all(): SegmentCopy[] {
+  all(): SegmentReplica[] {
     return Array.from(this.#copies.values(), ({ copy }) => copy)
   }
 
@@ -242,7 +250,7 @@ export class StoredCopies implements SegmentStore {
       index,
       indexIntervalBytes: () => settingsOf(topicId).indexIntervalBytes,
       isRelaxed: () => settingsOf(topicId).isRelaxed,
-      committedEnd: ({ id }: SegmentCopy) => node().partitions.committedEnd(partition, id),
+      committedEnd: ({ id }: SegmentReplica) => node().partitions.committedEnd(partition, id),
       writes: this.writes,
     }
   }
@@ -255,7 +263,7 @@ export class StoredCopies implements SegmentStore {
     return Array.from(this.#copies.values(), ({ log, copy }) => this.#restored(log, copy, isClean))
   }
 
-  #restored(log: PartitionLog, copy: SegmentCopy, isClean: boolean): RestoredSegment {
+  #restored(log: PartitionLog, copy: SegmentReplica, isClean: boolean): RestoredSegment {
     const { id, base, facts, nextOffset, bytes } = copy
     return {
       partition: { topicId: log.topicId, index: log.index },
@@ -287,17 +295,17 @@ export class StoredCopies implements SegmentStore {
         break
       case 'fence': {
         const { log, copy } = this.#copy(record.segment)
-        fenceCopy(log, copy, record.epoch, write)
+        fenceReplica(log, copy, record.epoch, write)
         break
       }
       case 'truncate': {
         const { log, copy } = this.#copy(record.segment)
-        cutCopy(log, copy, record.end, write)
+        truncateReplica(log, copy, record.end, write)
         break
       }
       case 'seal': {
         const { log, copy } = this.#copy(record.segment)
-        sealCopy(log, copy, record.end, write)
+        sealReplica(log, copy, record.end, write)
         break
       }
       case 'drop':
@@ -312,12 +320,12 @@ export class StoredCopies implements SegmentStore {
     const { partition, segment: id, base, epoch, producers, isCache = false } = record
     const known = this.#copies.get(id)
     if (known !== undefined) {
-      learnOfCopy(known.log, known.copy, { epoch, producers }, write)
+      updateReplica(known.log, known.copy, { epoch, producers }, write)
       return
     }
     const log = this.logOf(partition)
     const leaderEpoch = this.#parts.node().partitions.segmentRecord(partition, id)?.leaderEpoch ?? (-1 as const)
-    const copy = openCopy(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
+    const copy = openReplica(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
     this.#copies.set(id, { log, copy })
     if (isCache) this.cacheWatcher?.opened(partition, copy)
   }
@@ -326,8 +334,8 @@ export class StoredCopies implements SegmentStore {
     const { log, copy } = this.#copy(id)
     const payload = payloadOf(batch)
     const { header, bytes, mayWait = false } = payload
-    const { cached } = appendToCopy(log, copy, { header, bytes, base: batch.base, mayWait }, write)
-    if (payload instanceof NewPayload) payload.stored(cached)
+    const { cached } = appendToReplica(log, copy, { header, bytes, base: batch.base, mayWait }, write)
+    if (payload instanceof ProducedBatchPayload) payload.stored(cached)
     if (copy.isCache) this.cacheWatcher?.appended(copy, batch, cached.rope)
   }
 
@@ -335,27 +343,27 @@ export class StoredCopies implements SegmentStore {
     const { log, copy } = this.#copy(id)
     this.#copies.delete(id)
     const { clock } = this.#parts.store.io
-    const leaving: Leaving = { log }
+    const leaving: DroppedReplicaFiles = { log }
     this.#leaving.set(id, leaving)
     const removeLater = (remove: () => Promise<void>, delayMs: number) => {
       if (this.#isClosed) return
       const timer = clock.setTimer(delayMs, () => {
         this.#removals.delete(timer)
         remove().catch(error => {
-          if (isPassing(error)) removeLater(remove, removeRetryMs)
+          if (isTransient(error)) removeLater(remove, removeRetryMs)
           else this.#parts.fail(error)
         })
       })
       this.#removals.set(timer, remove)
     }
-    dropCopy(log, copy, write, removeFiles => {
+    dropReplica(log, copy, write, removeFiles => {
       const { fileDeleteDelayMs } = this.#parts.settingsOf(log.topicId)
       removeLater(() => this.#remove(id, leaving, removeFiles), copy.isCache ? 0 : fileDeleteDelayMs)
     })
   }
 
   /** Removes a dropped replica's files. The last replica of a deleted topic's partition also removes the folder. */
-  async #remove(id: SegmentId, leaving: Leaving, removeFiles: () => Promise<void>): Promise<void> {
+  async #remove(id: SegmentId, leaving: DroppedReplicaFiles, removeFiles: () => Promise<void>): Promise<void> {
     await removeFiles()
     // The segment may have been reopened and dropped again meanwhile.
     if (this.#leaving.get(id) !== leaving) return
@@ -389,7 +397,7 @@ export class StoredCopies implements SegmentStore {
     return false
   }
 
-  #copy(id: SegmentId): Stored {
+  #copy(id: SegmentId): LocalReplica {
     const stored = this.#copies.get(id)
     invariant(stored !== undefined, 'a copy is opened before anything else is written of it')
     return stored
@@ -515,7 +523,7 @@ export class StoredCopies implements SegmentStore {
       error => {
         // The core retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
-        if (!isPassing(error) && this.#copies.has(id))
+        if (!isTransient(error) && this.#copies.has(id))
           this.#parts.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
       },
     )
@@ -533,7 +541,7 @@ function localLogOf(log: PartitionLog): LocalLog {
  * Returns cached batches. Within one step, the core may truncate them here and write or send them to another segment or
  * node, so their memory is held until the step is over.
  */
-function fromMemory(copy: SegmentCopy, from: Offset, bytesMax: number): Batch[] {
+function fromMemory(copy: SegmentReplica, from: Offset, bytesMax: number): Batch[] {
   const found: Batch[] = []
   const slabs: Slab[] = []
   let bytes = 0
@@ -547,12 +555,12 @@ function fromMemory(copy: SegmentCopy, from: Offset, bytesMax: number): Batch[] 
   return found
 }
 
-function chainBatch({ leaderEpoch }: SegmentCopy, { header, base, cached }: CachedBatch): Batch {
+function chainBatch({ leaderEpoch }: SegmentReplica, { header, base, cached }: CachedBatch): Batch {
   const placed = header.baseOffset === base ? header : { ...header, baseOffset: base, leaderEpoch }
   return batchOf({ header: placed, bytes: cached.rope, hold: () => lend(cached.slabs) })
 }
 
-async function fromFile({ log, copy }: Stored, from: Offset, bytesMax: number): Promise<Batch[]> {
+async function fromFile({ log, copy }: LocalReplica, from: Offset, bytesMax: number): Promise<Batch[]> {
   const read = await log.readCopy(copy, { from, bytesMax, minOne: true }, copy.nextOffset)
   // Copy the bytes, because it is unknown when the core and the sockets will be done with them.
   const bytes = Buffer.from(flattenRope(read.records))

@@ -23,7 +23,7 @@ export interface StoredMark {
 }
 
 /** Uploads the metadata to the store while this node is the Raft leader. */
-export interface MetadataCopier {
+export interface MetadataUploader {
   /** Called when a command was applied for the first time and has advanced `Metadata.applied` to its current value. */
   onCommand(encoded: Buffer): void
   /** Called when `wanted` has risen or the leader has changed. */
@@ -67,7 +67,7 @@ const clientChanges: ReadonlySet<Command['do']> = new Set([
 ] as const)
 
 export class StoredMetadata {
-  copier: MetadataCopier | null = null
+  copier: MetadataUploader | null = null
   readonly #node: NodeView
   readonly #waiters = new Set<Waiter>()
   #mark: StoredMark = { applied: 0, nextProducerId: Number.NEGATIVE_INFINITY }
@@ -208,7 +208,7 @@ export class StoredMetadata {
 }
 
 /** Whether clients were promised that the cluster survives the loss of all disks. */
-export function livesInStore({ topics, featureLevel, isStateless }: Metadata): boolean {
+export function isDurableInStore({ topics, featureLevel, isStateless }: Metadata): boolean {
   if (featureLevel < diskless) return false
   return isStateless || [...topics.values()].some(({ replication }) => replication.flush === 'store')
 }

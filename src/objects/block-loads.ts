@@ -10,10 +10,10 @@ import { type Rope, sliceRope } from '../base/rope.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectBytes, ObjectRange } from '../io/object-store.ts'
 import type { BlockCache, HeldBlock, NewBlock } from './block-cache.ts'
-import { type ArchivedPart, blockName, isSoundBlock, type PlacedBlock } from './object-part.ts'
-import { RecentFindings } from './recent-findings.ts'
-import { ShortTurns } from './short-turns.ts'
-import type { StoreGets } from './store-gets.ts'
+import { blockName, isValidBlock, type PlacedBlock, type TieredPart } from './object-part.ts'
+import { RecentStoreProblems } from './recent-findings.ts'
+import { TimeSlicer } from './short-turns.ts'
+import type { RetryingStoreGets } from './store-gets.ts'
 
 /**
  * Why a block is unavailable. `late`: it has not arrived yet. `missing`: the object is gone. `damaged`: it is corrupt.
@@ -30,36 +30,36 @@ interface Load {
 /** For this long, a block that has not arrived counts as `late`; afterwards as `unreadable`. */
 export const slowMsMax = 60_000
 
-export class BlockLoads {
+export class BlockLoader {
   readonly #cache: BlockCache
-  readonly #gets: StoreGets
+  readonly #gets: RetryingStoreGets
   readonly #clock: Clock
-  readonly #onDamage: (part: ArchivedPart, block: PlacedBlock) => void
+  readonly #onDamage: (part: TieredPart, block: PlacedBlock) => void
   readonly #underWay = new Map<string, Load>()
-  readonly #damaged: RecentFindings<'damaged'>
+  readonly #damaged: RecentStoreProblems<'damaged'>
   /**
    * Spreads the verification of fetched blocks over event loop iterations, so that reads of old records do not delay
    * producers.
    */
-  readonly #turns: ShortTurns
+  readonly #turns: TimeSlicer
 
   constructor(parts: {
     readonly cache: BlockCache
-    readonly gets: StoreGets
+    readonly gets: RetryingStoreGets
     readonly clock: Clock
     /** Called once for each corrupt block found. */
-    readonly onDamage: (part: ArchivedPart, block: PlacedBlock) => void
+    readonly onDamage: (part: TieredPart, block: PlacedBlock) => void
   }) {
     this.#cache = parts.cache
     this.#gets = parts.gets
     this.#clock = parts.clock
     this.#onDamage = parts.onDamage
-    this.#damaged = new RecentFindings(parts.clock)
-    this.#turns = new ShortTurns(parts.clock)
+    this.#damaged = new RecentStoreProblems(parts.clock)
+    this.#turns = new TimeSlicer(parts.clock)
   }
 
   /** Whether the block is cached, being fetched, or known to be corrupt. */
-  isSettled(part: ArchivedPart, block: PlacedBlock): boolean {
+  isSettled(part: TieredPart, block: PlacedBlock): boolean {
     const name = blockName(part, block)
     return this.#cache.has(name) || this.#underWay.has(name) || this.#damaged.get(name) !== undefined
   }
@@ -68,7 +68,7 @@ export class BlockLoads {
    * Starts one GET for adjacent blocks, for none of which `isSettled` is true. `onUnread` is called when one of them is
    * evicted without having been read.
    */
-  begin(part: ArchivedPart, run: readonly PlacedBlock[], onUnread: () => void): void {
+  begin(part: TieredPart, run: readonly PlacedBlock[], onUnread: () => void): void {
     const askedMs = this.#clock.monotonicMs()
     const loads = run.map(block => {
       const load: Load = { waiting: new Set(), beganMs: askedMs, askedMs }
@@ -79,7 +79,7 @@ export class BlockLoads {
   }
 
   /** Returns a block that is cached or being fetched. Waits up to `waitMs` for it. */
-  take(part: ArchivedPart, block: PlacedBlock, waitMs: number): HeldBlock | NoBlock | Promise<HeldBlock | NoBlock> {
+  take(part: TieredPart, block: PlacedBlock, waitMs: number): HeldBlock | NoBlock | Promise<HeldBlock | NoBlock> {
     const name = blockName(part, block)
     const held = this.#cache.hold(name)
     if (held !== null) return held
@@ -102,7 +102,7 @@ export class BlockLoads {
   }
 
   async #load(
-    part: ArchivedPart,
+    part: TieredPart,
     run: readonly PlacedBlock[],
     loads: readonly Load[],
     onUnread: () => void,
@@ -126,7 +126,7 @@ export class BlockLoads {
     }
   }
 
-  async #loadAgain(part: ArchivedPart, block: PlacedBlock, load: Load, onUnread: () => void): Promise<void> {
+  async #loadAgain(part: TieredPart, block: PlacedBlock, load: Load, onUnread: () => void): Promise<void> {
     const got = await this.#get(part, { from: block.position, length: block.length }, () => load.askedMs)
     if (typeof got === 'string') {
       this.#settle(part, block, load, got)
@@ -141,7 +141,7 @@ export class BlockLoads {
   }
 
   async #get(
-    { key }: ArchivedPart,
+    { key }: TieredPart,
     range: Extract<ObjectRange, { readonly from: number }>,
     askedMs: () => number,
   ): Promise<ObjectBytes | 'missing' | 'late'> {
@@ -155,17 +155,12 @@ export class BlockLoads {
     }
   }
 
-  #keep(
-    part: ArchivedPart,
-    block: PlacedBlock,
-    came: Pick<NewBlock, 'bytes' | 'memory'>,
-    onUnread: () => void,
-  ): boolean {
-    const isSound = (kept: Buffer) => isSoundBlock(kept, part, block)
+  #keep(part: TieredPart, block: PlacedBlock, came: Pick<NewBlock, 'bytes' | 'memory'>, onUnread: () => void): boolean {
+    const isSound = (kept: Buffer) => isValidBlock(kept, part, block)
     return this.#cache.add(blockName(part, block), { ...came, isSound, onUnread })
   }
 
-  #settle(part: ArchivedPart, block: PlacedBlock, { waiting }: Load, outcome: NoBlock | null): void {
+  #settle(part: TieredPart, block: PlacedBlock, { waiting }: Load, outcome: NoBlock | null): void {
     const name = blockName(part, block)
     this.#underWay.delete(name)
     for (const done of waiting) done(outcome ?? this.#cache.hold(name) ?? 'late')

@@ -5,7 +5,7 @@ import { decodeMetadata } from '../cluster/snapshot.ts'
 import { firstEntry, type ObjectStore } from '../io/object-store.ts'
 import type { ClusterId } from './keys.ts'
 import { listMetadata } from './metadata-folder.ts'
-import { decodeClusterCopy } from './metadata-snapshot.ts'
+import { decodeClusterSnapshot } from './metadata-snapshot.ts'
 import { isLost } from './restore-io.ts'
 
 type Reader = Pick<ObjectStore, 'list' | 'get'>
@@ -26,7 +26,7 @@ export async function newestSnapshot(store: Reader, clusterId: ClusterId) {
   for (const key of (await listMetadata(store, clusterId)).copies.toReversed()) {
     try {
       const { bytes } = await store.get(key.key, { from: 0, length: key.size })
-      return { key, state: decodeMetadata(decodeClusterCopy(bytes, key.key, clusterId).saved.state) }
+      return { key, state: decodeMetadata(decodeClusterSnapshot(bytes, key.key, clusterId).saved.state) }
     } catch (error) {
       if (!isLost(error)) throw error
     }

@@ -1,7 +1,7 @@
 /** Reads the logs of the transaction coordinators from the object store, to learn the outcomes of transactions. */
 import { crc32c } from '../base/crc32c.ts'
 import { flattenRope } from '../base/rope.ts'
-import { sideBySide } from '../base/side-by-side.ts'
+import { forEachConcurrently } from '../base/side-by-side.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import type { TransactionOutcomes } from './holes.ts'
 import { type ClusterId, partitionObjectKey } from './keys.ts'
@@ -19,7 +19,7 @@ export async function readOutcomes(
   take: (id: PartitionId) => Promise<Kept>,
 ): Promise<TransactionOutcomes> {
   if (outcomes === nobodyKnows) return outcomes
-  await sideBySide(logsReadAtOnce, logs, async partition => {
+  await forEachConcurrently(logsReadAtOnce, logs, async partition => {
     const { chain } = await take(partition)
     for (const { base, object, position, length, crc } of chain.flatMap(({ archive }) => archive)) {
       if (length === 0) continue

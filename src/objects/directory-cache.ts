@@ -4,7 +4,7 @@
  */
 
 import { TidelogError } from '../base/errors.ts'
-import type { ArchivedRange, PartitionId } from '../chain/segment.ts'
+import type { PartitionId, UploadedRange } from '../chain/segment.ts'
 import { isShared } from '../cluster/archived-segments.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectRange } from '../io/object-store.ts'
@@ -12,17 +12,17 @@ import { type NoBlock, slowMsMax } from './block-loads.ts'
 import { loadParts } from './directory.ts'
 import { parseJournalKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
-import { type ArchivedPart, archivedPart } from './object-part.ts'
-import { RecentFindings } from './recent-findings.ts'
-import type { StoreGets } from './store-gets.ts'
+import { type TieredPart, tieredPart } from './object-part.ts'
+import { RecentStoreProblems } from './recent-findings.ts'
+import type { RetryingStoreGets } from './store-gets.ts'
 
 /** An object's parts, keyed by partition and base offset. */
-type Directory = ReadonlyMap<string, ArchivedPart>
+type Directory = ReadonlyMap<string, TieredPart>
 
 export interface RangeInStore {
   readonly key: string
   readonly partition: PartitionId
-  readonly range: ArchivedRange
+  readonly range: UploadedRange
 }
 
 interface Load {
@@ -38,17 +38,17 @@ const transactionBytes = 60
 
 export class DirectoryCache {
   readonly #bytesMax: number
-  readonly #gets: StoreGets
+  readonly #gets: RetryingStoreGets
   readonly #clock: Clock
   readonly #onUnusable: (wanted: RangeInStore, sentence: string) => void
   readonly #kept = new Map<string, { readonly directory: Directory; readonly bytes: number }>()
   readonly #underWay = new Map<string, Load>()
-  readonly #unusable: RecentFindings<NoBlock>
+  readonly #unusable: RecentStoreProblems<NoBlock>
   #bytes = 0
 
   constructor(parts: {
     readonly bytesMax: number
-    readonly gets: StoreGets
+    readonly gets: RetryingStoreGets
     readonly clock: Clock
     /** Called once for each directory that is found corrupt or unreadable. */
     readonly onUnusable: (wanted: RangeInStore, sentence: string) => void
@@ -57,7 +57,7 @@ export class DirectoryCache {
     this.#gets = parts.gets
     this.#clock = parts.clock
     this.#onUnusable = parts.onUnusable
-    this.#unusable = new RecentFindings(parts.clock)
+    this.#unusable = new RecentStoreProblems(parts.clock)
   }
 
   get bytes(): number {
@@ -65,7 +65,7 @@ export class DirectoryCache {
   }
 
   /** Returns the part if its directory is cached. Otherwise loads the directory and waits up to `waitMs` for it. */
-  find(wanted: RangeInStore, waitMs: number): ArchivedPart | NoBlock | Promise<ArchivedPart | NoBlock> {
+  find(wanted: RangeInStore, waitMs: number): TieredPart | NoBlock | Promise<TieredPart | NoBlock> {
     const key = nameOf(wanted)
     const kept = this.#kept.get(key)
     if (kept !== undefined) {
@@ -82,10 +82,10 @@ export class DirectoryCache {
 
   /** Caches a directory. The uploader calls this after its read-back, which saves a GET. */
   note(key: string, parts: readonly ObjectPart[]): void {
-    const directory: Map<string, ArchivedPart> = new Map()
+    const directory: Map<string, TieredPart> = new Map()
     let bytes = 0
     for (const part of parts) {
-      directory.set(`${part.topicId}-${part.partition}@${part.base}`, archivedPart(key, part))
+      directory.set(`${part.topicId}-${part.partition}@${part.base}`, tieredPart(key, part))
       bytes += partBytes + part.blocks.length * blockBytes
       bytes += (part.aborted.length + part.open.length + (part.ended?.length ?? 0)) * transactionBytes
     }
@@ -134,7 +134,7 @@ export class DirectoryCache {
     }
   }
 
-  #within(waitMs: number, { outcome, beganMs }: Load, wanted: RangeInStore): Promise<ArchivedPart | NoBlock> {
+  #within(waitMs: number, { outcome, beganMs }: Load, wanted: RangeInStore): Promise<TieredPart | NoBlock> {
     return new Promise(resolve => {
       const timer = this.#clock.setTimer(Math.max(waitMs, 0), () => {
         resolve(this.#clock.monotonicMs() - beganMs < slowMsMax ? 'late' : 'unreadable')
@@ -154,7 +154,7 @@ export const directoryName = (key: string, position: number | undefined): string
 const nameOf = ({ key, range }: RangeInStore) => (isShared(range) ? directoryName(key, range.position) : key)
 
 /** A range that is missing from its own object's directory counts as corruption too. */
-function partOf(directory: Directory, { partition, range }: RangeInStore): ArchivedPart | NoBlock {
+function partOf(directory: Directory, { partition, range }: RangeInStore): TieredPart | NoBlock {
   const part = directory.get(`${partition.topicId}-${partition.index}@${range.base}`)
   return part === undefined || part.end !== range.end ? 'damaged' : part
 }

@@ -6,7 +6,7 @@
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
 import { flattenRope } from '../base/rope.ts'
-import type { ArchivedRange } from '../chain/segment.ts'
+import type { UploadedRange } from '../chain/segment.ts'
 import { isShared } from '../cluster/archived-segments.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { encodeRecord } from '../wire/on-disk.ts'
@@ -55,7 +55,7 @@ export function encodeSharedPart(part: ObjectPart): Buffer {
 export async function loadParts(
   store: Pick<ObjectStore, 'get'>,
   key: string,
-  range: Pick<ArchivedRange, 'object' | 'position' | 'length'>,
+  range: Pick<UploadedRange, 'object' | 'position' | 'length'>,
 ): Promise<readonly ObjectPart[]> {
   if (!isShared(range)) return (await loadDirectory(store, key)).parts
   const at = range.position + range.length

@@ -12,10 +12,10 @@ const shareMax = 0.05
 /** The latency of larger GETs depends on their size, so they have separate statistics. */
 const shortBytesMax = 1 << 20
 
-export class SecondGet {
+export class HedgedGet {
   readonly #clock: Clock
-  readonly #short = new RecentTimes()
-  readonly #long = new RecentTimes()
+  readonly #short = new RecentLatencies()
+  readonly #long = new RecentLatencies()
   #asked = 0
   #askedTwice = 0
 
@@ -56,7 +56,7 @@ export class SecondGet {
   }
 }
 
-class RecentTimes {
+class RecentLatencies {
   readonly #times: number[] = []
   #next = 0
   /** The 95th percentile. Null until there are enough samples. */

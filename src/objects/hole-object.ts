@@ -4,7 +4,7 @@
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
-import type { ArchivedRange, PartitionId, Segment } from '../chain/segment.ts'
+import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
 import { isShared } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { orNull } from './coordinator-logs.ts'
@@ -15,7 +15,7 @@ import { type ObjectPart, PartitionObjectWriter } from './object-format.ts'
 import { completePart, endTimesOf } from './part-scans.ts'
 import { producersAtEnd } from './producers-at-end.ts'
 import type { Kept, Upload } from './restore.ts'
-import { type FoundObjects, nameOf, type Taking } from './restore-io.ts'
+import { type FoundObjects, nameOf, type RestoreContext } from './restore-io.ts'
 
 export interface Gap {
   readonly kept: Kept
@@ -24,7 +24,7 @@ export interface Gap {
   readonly objects: FoundObjects
 }
 
-export async function putHole(io: Taking, state: Metadata, id: PartitionId, gap: Gap): Promise<Upload> {
+export async function putHole(io: RestoreContext, state: Metadata, id: PartitionId, gap: Gap): Promise<Upload> {
   const { kept, lost } = gap
   const hole = { ...lost, partition: id, base: kept.end }
   const known = await knownInHole(hole, await sidesOf(io, id, gap), io.knownOutcomes)
@@ -46,7 +46,7 @@ export async function putHole(io: Taking, state: Metadata, id: PartitionId, gap:
   return { object, part }
 }
 
-async function sidesOf(io: Taking, id: PartitionId, { kept, lost, later, objects }: Gap): Promise<Sides> {
+async function sidesOf(io: RestoreContext, id: PartitionId, { kept, lost, later, objects }: Gap): Promise<Sides> {
   const loaded = new Map<string, Promise<readonly ObjectPart[] | null>>()
   const partsOf = async (key: string) => {
     const loading = loaded.get(key) ?? orNull(loadDirectory(io.store, key).then(({ parts }) => parts))
@@ -55,7 +55,7 @@ async function sidesOf(io: Taking, id: PartitionId, { kept, lost, later, objects
   }
   const endedMs = endTimesOf([...kept.chain, lost])
   const completed = new Map<string, Promise<readonly ObjectPart[]>>()
-  const inRange = (range: ArchivedRange) => {
+  const inRange = (range: UploadedRange) => {
     const { base, end, object } = range
     const key = partitionObjectKey({ clusterId: io.clusterId, partition: id, base, object })
     if (isShared(range)) return loadParts(io.store, key, range)

@@ -2,8 +2,8 @@
  * Compares the objects that the metadata's segments reference with the objects in the store. It lists one folder at a
  * time, and reads no records.
  */
-import { sideBySide } from '../base/side-by-side.ts'
-import { type ArchivedRange, isStored, type PartitionId, type Segment } from '../chain/segment.ts'
+import { forEachConcurrently } from '../base/side-by-side.ts'
+import { isDiskless, type PartitionId, type Segment, type UploadedRange } from '../chain/segment.ts'
 import { isShared } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
@@ -12,11 +12,11 @@ import { type ClusterId, partitionObjectKey } from './keys.ts'
 
 type Reader = Pick<ObjectStore, 'list' | 'get'>
 
-export interface NamedRange {
+export interface ReferencedRange {
   readonly key: string
   readonly topic: string
   readonly partition: PartitionId
-  readonly range: ArchivedRange
+  readonly range: UploadedRange
 }
 
 const listsMax = 16
@@ -26,12 +26,12 @@ export async function takeInventory(
   store: Reader,
   clusterId: ClusterId,
   metadata: Metadata,
-  onRange: (named: NamedRange, entry: ObjectEntry | null) => void | Promise<void>,
+  onRange: (named: ReferencedRange, entry: ObjectEntry | null) => void | Promise<void>,
   partitions: readonly PartitionId[] = metadata.allPartitions(),
 ): Promise<void> {
   const topics = new Map(metadata.topics)
   const sharedFolders = new Map<string, Promise<Listing>>()
-  await sideBySide(listsMax, partitions, async partition => {
+  await forEachConcurrently(listsMax, partitions, async partition => {
     const { name: topic = '', isDeleting = true, partitions = [] } = topics.get(partition.topicId) ?? {}
     const { chain = [] } = isDeleting ? {} : (partitions[partition.index] ?? {})
     const ownFolder = new Map<string, Promise<Listing>>()
@@ -62,9 +62,9 @@ export async function missingRanges(
   clusterId: ClusterId,
   metadata: Metadata,
   partitions?: readonly PartitionId[],
-): Promise<NamedRange[]> {
-  const missing: NamedRange[] = []
-  const check = async (named: NamedRange, entry: ObjectEntry | null) => {
+): Promise<ReferencedRange[]> {
+  const missing: ReferencedRange[] = []
+  const check = async (named: ReferencedRange, entry: ObjectEntry | null) => {
     // Confirm with a GET, because a listing may be stale.
     if (entry === null && (await orNull(store.get(named.key, { last: 1 }))) === null) missing.push(named)
   }
@@ -73,25 +73,25 @@ export async function missingRanges(
 }
 
 /** Returns the segment of the range if consumers may still fetch its records. A range without bytes is a hole. */
-export function segmentToRead(metadata: Metadata, { partition, range }: NamedRange): Segment | undefined {
+export function segmentToRead(metadata: Metadata, { partition, range }: ReferencedRange): Segment | undefined {
   const { chain = [], logStartOffset = 0 } = metadata.partition(partition) ?? {}
   if (range.end <= logStartOffset || range.length === 0) return undefined
   return chain.find(({ archive }) => archive.some(({ object, base }) => object === range.object && base === range.base))
 }
 
 /** For a running cluster: whether consumers may still fetch the range's records and no replica could serve them. */
-export function isNeeded(metadata: Metadata, named: NamedRange): boolean {
+export function isNeeded(metadata: Metadata, named: ReferencedRange): boolean {
   const segment = segmentToRead(metadata, named)
-  return segment !== undefined && (isStored(segment) || (segment.complete ?? []).length === 0)
+  return segment !== undefined && (isDiskless(segment) || (segment.complete ?? []).length === 0)
 }
 
-export const rangeText = ({ topic, partition, range }: NamedRange): string =>
+export const rangeText = ({ topic, partition, range }: ReferencedRange): string =>
   `offsets ${range.base} to ${range.end - 1} of ${topic}-${partition.index}`
 
 const namedMax = 100
 
 /** Formats the missing objects for the broker log. */
-export function missingLines(missing: readonly NamedRange[]): string[] {
+export function missingLines(missing: readonly ReferencedRange[]): string[] {
   const lines = missing.slice(0, namedMax).map(one => `the object ${one.key} is missing, with ${rangeText(one)}`)
   return missing.length > namedMax ? [...lines, `${missing.length - namedMax} more objects are missing`] : lines
 }

@@ -4,8 +4,8 @@ import type { DiskId, NodeId, Offset, TopicId } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
 import {
   claimKey,
-  metadataCopyKey,
   metadataFolder,
+  metadataSnapshotKey,
   parseMetadataKey,
   parsePartitionKey,
   parsePartitionRef,
@@ -55,7 +55,7 @@ describe('keys of objects', () => {
     fc.assert(fc.property(name, one => assert.deepEqual(parsePartitionRef(partitionRef(one)), one)))
     fc.assert(
       fc.property(id, copy, (cluster, one) =>
-        assert.deepEqual(parseMetadataKey(metadataCopyKey(cluster, one)), { kind: 'copy', ...one }),
+        assert.deepEqual(parseMetadataKey(metadataSnapshotKey(cluster, one)), { kind: 'copy', ...one }),
       ),
     )
   })
@@ -73,7 +73,7 @@ describe('keys of objects', () => {
   it('of the metadata are in the order of era, then of what was applied; a claim is the last of its era', () => {
     fc.assert(
       fc.property(id, copy, copy, id, (cluster, a, b, disk) => {
-        const [x, y] = [metadataCopyKey(cluster, a), metadataCopyKey(cluster, b)]
+        const [x, y] = [metadataSnapshotKey(cluster, a), metadataSnapshotKey(cluster, b)]
         if (a.era !== b.era || a.applied !== b.applied)
           assert.equal(x < y, a.era < b.era || (a.era === b.era && a.applied < b.applied))
         const claim = claimKey(cluster, b.era, disk as DiskId)

@@ -21,7 +21,7 @@ export type ClusterId = string
  * metadata only at its partition's uploaded end, or never. So an unrecorded object below that end is known to be an
  * orphan even while its incarnation is still running (`orphans.ts`).
  */
-export const firstMendingNumber = 1e12
+export const firstRepairNumber = 1e12
 
 export interface ObjectName {
   readonly nodeId: NodeId
@@ -43,13 +43,13 @@ export interface PartitionObject {
 }
 
 /** The fields of a metadata snapshot's key. Keys sort by era, and then by the number of applied commands. */
-export interface MetadataCopyName extends ObjectName {
+export interface MetadataSnapshotName extends ObjectName {
   readonly era: number
   readonly applied: number
 }
 
 export type MetadataKey =
-  | ({ readonly kind: 'copy' } & MetadataCopyName)
+  | ({ readonly kind: 'copy' } & MetadataSnapshotName)
   | { readonly kind: 'claim'; readonly era: number; readonly diskId: DiskId }
 
 const numberDigits = 16
@@ -69,7 +69,7 @@ export function parsePartitionRef(ref: ObjectRef): ObjectName | null {
 
 /** Ends with a slash, like all folders in this file. */
 export function partitionFolder(clusterId: ClusterId, { topicId, index }: PartitionId): string {
-  return keyOfCondemned(clusterId, `p/${topicId}-${index}/`)
+  return spreadKey(clusterId, `p/${topicId}-${index}/`)
 }
 
 /**
@@ -77,7 +77,7 @@ export function partitionFolder(clusterId: ClusterId, { topicId, index }: Partit
  * slash, or an object in it. The key starts with two hex digits of the folder's checksum, which spreads the load over
  * the store.
  */
-export function keyOfCondemned(clusterId: ClusterId, entry: string): string {
+export function spreadKey(clusterId: ClusterId, entry: string): string {
   const path = `${clusterId}/${entry}`
   const folder = path.slice(0, path.lastIndexOf('/') + 1)
   const spread = (crc32c(Buffer.from(folder)) & 0xff).toString(16).padStart(2, '0')
@@ -107,11 +107,11 @@ export const sharedRef = (journal: number, { nodeId, incarnation, number }: Obje
 export function sharedObjectKey(clusterId: ClusterId, ref: ObjectRef): string {
   const [, journal, name] = /^b(\d+)-(\d+-\d+-\d+)$/.exec(ref) ?? []
   invariant(name !== undefined, 'a shared object has a name of that kind')
-  return keyOfCondemned(clusterId, `${folderOfShared(Number(journal))}${name}`)
+  return spreadKey(clusterId, `${folderOfShared(Number(journal))}${name}`)
 }
 
 export const journalFolder = (clusterId: ClusterId, journal: number): string =>
-  keyOfCondemned(clusterId, folderOfJournal(journal))
+  spreadKey(clusterId, folderOfJournal(journal))
 
 export const journalObjectKey = (clusterId: ClusterId, journal: number, number: number): string =>
   `${journalFolder(clusterId, journal)}${digits(number, numberDigits)}`
@@ -148,7 +148,7 @@ export function metadataFolder(clusterId: ClusterId): string {
   return `${clusterId}/m/`
 }
 
-export function metadataCopyKey(clusterId: ClusterId, name: MetadataCopyName): string {
+export function metadataSnapshotKey(clusterId: ClusterId, name: MetadataSnapshotName): string {
   const { era, applied, nodeId, incarnation, number } = name
   const numbers = [era, applied, nodeId, incarnation, number].map(one => digits(one, numberDigits))
   return `${metadataFolder(clusterId)}${numbers.join('-')}`

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
 import type { ObjectPage, ObjectStore } from '../io/object-store.ts'
-import { metadataCopyKey } from './keys.ts'
+import { metadataSnapshotKey } from './keys.ts'
 import { clustersIn, listMetadata } from './metadata-folder.ts'
 import { clusterId, MemoryStore } from './testing/stored-cluster.ts'
 
 const keyOf = (applied: number) =>
-  metadataCopyKey(clusterId, { era: 0, applied, nodeId: 1 as NodeId, incarnation: 1, number: applied })
+  metadataSnapshotKey(clusterId, { era: 0, applied, nodeId: 1 as NodeId, incarnation: 1, number: applied })
 
 /** Responds with `page(0)`, `page(1)` and so on. */
 function storeOf(page: (number: number) => Omit<ObjectPage, 'storeTimeMs'>): Pick<ObjectStore, 'list'> {

@@ -1,7 +1,7 @@
 /** The folder `m/` of a cluster: its metadata snapshots, and which disk claimed which era. */
 import { firstEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
 import { type ClusterId, metadataFolder } from './keys.ts'
-import { type ClaimKey, type CopyKey, type Found, foundIn } from './store-ownership.ts'
+import { type ClaimKey, type MetadataListing, parseMetadataListing, type SnapshotKey } from './store-ownership.ts'
 
 /**
  * There are normally three snapshots, but any number if deletes fail. A restore needs the newest and pruning needs the
@@ -10,11 +10,11 @@ import { type ClaimKey, type CopyKey, type Found, foundIn } from './store-owners
  */
 const snapshotsPerEnd = 2000
 
-export async function listMetadata(store: Pick<ObjectStore, 'list'>, clusterId: ClusterId): Promise<Found> {
-  const copies: CopyKey[] = []
+export async function listMetadata(store: Pick<ObjectStore, 'list'>, clusterId: ClusterId): Promise<MetadataListing> {
+  const copies: SnapshotKey[] = []
   const claims: ClaimKey[] = []
   for await (const { entries } of pagesOf(store, metadataFolder(clusterId))) {
-    const found = foundIn(entries)
+    const found = parseMetadataListing(entries)
     claims.push(...found.claims)
     copies.push(...found.copies)
     copies.splice(snapshotsPerEnd, Math.max(0, copies.length - 2 * snapshotsPerEnd))

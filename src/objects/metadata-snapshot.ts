@@ -32,17 +32,17 @@ export const clusterCopy = message({ ...head, body: fields })
 const clusterCopyInPieces = message({ ...head, body: { ...fields, metadata: records } })
 
 /** The scrubber's progress: `next` is the index of the next object to verify, among all objects in metadata order. */
-export interface ScrubPlace {
+export interface ScrubPosition {
   readonly next: number
   /** When the previous object was verified. */
   readonly atMs: number
 }
 
-export interface ClusterCopy {
+export interface ClusterSnapshot {
   readonly clusterId: ClusterId
   readonly saved: SavedMetadata
   readonly highWatermark: (id: PartitionId) => number
-  readonly scrubbed: ScrubPlace | null
+  readonly scrubbed: ScrubPosition | null
 }
 
 export interface TopicWatermarks {
@@ -50,11 +50,11 @@ export interface TopicWatermarks {
   readonly offsets: readonly Offset[]
 }
 
-export function encodeClusterCopy(
+export function encodeClusterSnapshot(
   clusterId: ClusterId,
   file: Draft<typeof metadataFile>,
   highWatermarks: readonly TopicWatermarks[],
-  scrubbed: ScrubPlace | null = null,
+  scrubbed: ScrubPosition | null = null,
 ): { readonly body: Rope; readonly crc32c: number } {
   const metadata = ropeFrom(encodeWhole(metadataFile, file))
   const place = scrubbed === null ? {} : { scrubNext: scrubbed.next, scrubbedAtMs: scrubbed.atMs }
@@ -68,7 +68,7 @@ export function encodeClusterCopy(
 }
 
 /** Throws if the snapshot is invalid. `key` is used in the error message. */
-export function decodeClusterCopy(body: Rope, key: string, clusterId: ClusterId): ClusterCopy {
+export function decodeClusterSnapshot(body: Rope, key: string, clusterId: ClusterId): ClusterSnapshot {
   const copy = decodeWhole(flattenRope(body), key, clusterCopy)
   if (copy.clusterId !== clusterId) throw new TidelogError('CORRUPT', `${key} is of another cluster`)
   const known = new Map(copy.highWatermarks.map(({ topicId, offsets }) => [topicId, offsets]))

@@ -8,13 +8,13 @@ import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { flattenRope, type Rope, ropeFrom, ropeOf, sliceRope } from '../base/rope.ts'
-import type { ArchivedRange, PartitionId, Segment } from '../chain/segment.ts'
+import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
 import { leaderEpoch, offset, segmentId } from '../cluster/record-tables.ts'
 import { producerTable } from '../log/producer-table.ts'
 import { noteBatch, type ProducerState, type ProducerTable } from '../log/producers.ts'
 import { TransactionScan } from '../log/transaction-scan.ts'
 import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
-import { decodeSound } from '../log/whole-file.ts'
+import { decodeOrThrowCorrupt } from '../log/whole-file.ts'
 import { transactionPart } from '../wire/control-batch.ts'
 import {
   array,
@@ -298,7 +298,7 @@ export class PartitionObjectWriter {
 }
 
 /** The entry that the metadata keeps for a part. */
-export function rangeOf(object: ObjectRef, part: ObjectPart): ArchivedRange {
+export function rangeOf(object: ObjectRef, part: ObjectPart): UploadedRange {
   const length = part.blocks.reduce((sum, block) => sum + block.length, 0)
   const position = part.blocks[0]?.position ?? objectHeaderBytes
   return { object, position, length, base: part.base, end: part.end, crc: part.crc, etag: '' }
@@ -324,7 +324,7 @@ export function readFooter(tail: Buffer, size: number, what: string): ObjectFoot
 export function readDirectory(bytes: Buffer, { directory, size }: ObjectFooter, what: string): readonly ObjectPart[] {
   if (bytes.length !== directory.length || crc32c(bytes) !== directory.checksum)
     throw corrupt(what, 'has a directory that does not match its checksum')
-  const { parts } = decodeSound(objectDirectory, bytes, what, 0)
+  const { parts } = decodeOrThrowCorrupt(objectDirectory, bytes, what, 0)
   const isInside = (block: ObjectBlock) =>
     block.position >= objectHeaderBytes && block.length > 0 && block.position + block.length <= size
   if (!parts.every(part => part.base < part.end && part.blocks.every(isInside)))

@@ -17,7 +17,7 @@ export interface PlacedBlock {
   readonly crc: number
 }
 
-export interface ArchivedPart {
+export interface TieredPart {
   readonly partition: PartitionId
   readonly key: string
   readonly leaderEpoch: LeaderEpoch
@@ -42,7 +42,7 @@ export interface ArchivedPart {
  */
 type Doubt = 'none' | 'no transactional batches' | 'transactional batches' | 'no producers'
 
-export function needsScan({ doubt }: Pick<ArchivedPart, 'doubt'>, endsSegment: boolean): boolean {
+export function needsScan({ doubt }: Pick<TieredPart, 'doubt'>, endsSegment: boolean): boolean {
   return doubt === 'transactional batches' || (doubt === 'no producers' && endsSegment)
 }
 
@@ -61,10 +61,10 @@ export function transactionsOf(part: ObjectPart): SegmentTransactions {
   return ended === null ? { aborted, open } : { aborted, open, ended: new Set(ended), hasGap: holes.length > 0 }
 }
 
-export const blockName = ({ key }: Pick<ArchivedPart, 'key'>, { position }: Pick<PlacedBlock, 'position'>): string =>
+export const blockName = ({ key }: Pick<TieredPart, 'key'>, { position }: Pick<PlacedBlock, 'position'>): string =>
   `${key}@${position}`
 
-export function archivedPart(key: string, part: ObjectPart): ArchivedPart {
+export function tieredPart(key: string, part: ObjectPart): TieredPart {
   const { leaderEpoch, base, end, timesSettled, holes } = part
   const blocks = part.blocks.map(({ offset, position, length, maxTimestamp, crc }, i) => {
     const next = part.blocks[i + 1]?.offset ?? end
@@ -78,7 +78,7 @@ export function archivedPart(key: string, part: ObjectPart): ArchivedPart {
 }
 
 /** The index of the first block that ends after `offset`. */
-export function blockAt({ blocks }: Pick<ArchivedPart, 'blocks'>, offset: Offset): number {
+export function blockAt({ blocks }: Pick<TieredPart, 'blocks'>, offset: Offset): number {
   let low = 0
   let high = blocks.length
   while (low < high) {
@@ -93,9 +93,9 @@ export function blockAt({ blocks }: Pick<ArchivedPart, 'blocks'>, offset: Offset
  * Whether these are the bytes that were acknowledged. Verifies the block's checksum, and the offsets and leader epoch,
  * which the batches' own checksums do not cover.
  */
-export function isSoundBlock(
+export function isValidBlock(
   bytes: Buffer,
-  { leaderEpoch }: Pick<ArchivedPart, 'leaderEpoch'>,
+  { leaderEpoch }: Pick<TieredPart, 'leaderEpoch'>,
   block: PlacedBlock,
 ): boolean {
   if (bytes.length !== block.length || crc32c(bytes) !== block.crc) return false

@@ -4,24 +4,24 @@ import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { flattenRope, ropeOf, sliceRope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
-import type { ArchiveRead } from './object-reader.ts'
-import { type ArchivedLog, archivedLog, keyOf, partition, readOn } from './testing/objects.ts'
+import type { ObjectRead } from './object-reader.ts'
+import { keyOf, partition, readOn, type TieredLog, tieredLog } from './testing/objects.ts'
 
 const mib = 1 << 20
 
-function read(log: ArchivedLog, from: number, waitMs = 500): Promise<ArchiveRead> {
+function read(log: TieredLog, from: number, waitMs = 500): Promise<ObjectRead> {
   return log.reader.read(partition, log.segments, { from: from as Offset, bytesMax: mib, minOne: true, waitMs })
 }
 
 /** A read that waits, while time goes on. */
-async function readFor(log: ArchivedLog, from: number, ms: number): Promise<ArchiveRead> {
+async function readFor(log: TieredLog, from: number, ms: number): Promise<ObjectRead> {
   const reading = read(log, from)
   await log.clock.run(ms)
   return reading
 }
 
 /** The store's blocks of an object have one byte that is another, for so many gets. */
-function rot(log: ArchivedLog, object: number, at: number, gets: number): void {
+function rot(log: TieredLog, object: number, at: number, gets: number): void {
   const rotten = keyOf(log.ranges[object] as (typeof log.ranges)[number])
   let left = gets
   log.store.fault = (key, answer) => {
@@ -36,7 +36,7 @@ function rot(log: ArchivedLog, object: number, at: number, gets: number): void {
 
 describe('reading from the store', () => {
   it('gives what was acknowledged, from wherever and however much is asked', async () => {
-    const log = archivedLog({
+    const log = tieredLog({
       objects: [
         { batches: 40, batchBytes: 30_000 },
         { batches: 3, batchBytes: 700_000 },
@@ -59,7 +59,7 @@ describe('reading from the store', () => {
 
   it('needs at most 150 gets for a gigabyte, and no more for ten groups that read the same', async () => {
     const objects = [1, 2, 3].map(() => ({ batches: 640, batchBytes: 100_000 }))
-    const log = archivedLog({ objects, cacheBytes: 128 * mib })
+    const log = tieredLog({ objects, cacheBytes: 128 * mib })
     const readTo = (from: number, to: number) =>
       Promise.all(Array.from({ length: 10 }, () => readOn(log, { from, to, kept: false })))
     // The first gets are small, whatever follows: four of them for what one brings later.
@@ -72,7 +72,7 @@ describe('reading from the store', () => {
   })
 
   it('has the next long get under way while a reader waits for the one before', async () => {
-    const log = archivedLog({ objects: [{ batches: 640, batchBytes: 100_000 }], cacheBytes: 128 * mib })
+    const log = tieredLog({ objects: [{ batches: 640, batchBytes: 100_000 }], cacheBytes: 128 * mib })
     // From there on gets are as long as they become.
     const { next } = await readOn(log, { untilBytes: 24 * mib, kept: false })
     log.store.latencyMs = 100
@@ -85,7 +85,7 @@ describe('reading from the store', () => {
   })
 
   it('asks once for a block, however many wait for it', async () => {
-    const log = archivedLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
+    const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.latencyMs = 50
     const reading = Array.from({ length: 20 }, () => read(log, 2))
     await log.clock.run(200)
@@ -94,7 +94,7 @@ describe('reading from the store', () => {
   })
 
   it('is late where the store is slow, and the next read finds what came meanwhile', async () => {
-    const log = archivedLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
+    const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.latencyMs = 400
     assert.equal((await readFor(log, 0, 500)).kind, 'late')
     await log.clock.run(400)
@@ -103,7 +103,7 @@ describe('reading from the store', () => {
   })
 
   it('is late for a minute where the store is away, then not to be had, and goes on when it is back', async () => {
-    const log = archivedLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
+    const log = tieredLog({ objects: [{ batches: 4, batchBytes: 100_000 }] })
     log.store.fault = () => {
       throw new TidelogError('STORE_BUSY', '503')
     }
@@ -118,7 +118,7 @@ describe('reading from the store', () => {
   })
 
   it('asks again for a block that came damaged', async () => {
-    const log = archivedLog({ objects: [{ batches: 4, batchBytes: 400_000 }] })
+    const log = tieredLog({ objects: [{ batches: 4, batchBytes: 400_000 }] })
     rot(log, 0, 1000, 1)
     const { bytes } = await readOn(log)
     assert.ok(bytes.equals(Buffer.concat(log.batches)))
@@ -126,7 +126,7 @@ describe('reading from the store', () => {
   })
 
   it('says what is damaged in the store, and reads on behind it', async () => {
-    const log = archivedLog({ objects: [{ batches: 4, batchBytes: 400_000 }] })
+    const log = tieredLog({ objects: [{ batches: 4, batchBytes: 400_000 }] })
     rot(log, 0, 500_000, Number.POSITIVE_INFINITY)
     assert.equal((await readOn(log, { untilBytes: 1 })).next, 2)
     assert.deepEqual(await read(log, 2), { kind: 'damaged', end: 4 })
@@ -140,7 +140,7 @@ describe('reading from the store', () => {
   })
 
   it('takes half a body for damage, and not for the end', async () => {
-    const log = archivedLog({ objects: [{ batches: 2, batchBytes: 100_000 }] })
+    const log = tieredLog({ objects: [{ batches: 2, batchBytes: 100_000 }] })
     log.store.fault = (_key, answer) => {
       const { length } = answer.bytes
       return 'last' in (log.store.asked.at(-1)?.range ?? {})
@@ -151,7 +151,7 @@ describe('reading from the store', () => {
   })
 
   it('looks at the metadata again for an object that is missing, then reports it once', async () => {
-    const log = archivedLog({
+    const log = tieredLog({
       objects: [
         { batches: 2, batchBytes: 100 },
         { batches: 2, batchBytes: 100 },
@@ -166,7 +166,7 @@ describe('reading from the store', () => {
   })
 
   it('finds the batches that may be as late as a time without reading the others', async () => {
-    const log = archivedLog({ objects: [{ batches: 20, batchBytes: 300_000 }] })
+    const log = tieredLog({ objects: [{ batches: 20, batchBytes: 300_000 }] })
     const wanted = { from: 0 as Offset, to: log.end, sinceMs: 17_000, waitMs: 500 }
     const found: number[] = []
     for await (const { header } of log.reader.batches(partition, log.segments, wanted)) found.push(header.baseOffset)
@@ -176,7 +176,7 @@ describe('reading from the store', () => {
   })
 
   it('holds no memory that nobody reads from', async () => {
-    const log = archivedLog({ objects: [{ batches: 100, batchBytes: 100_000 }], cacheBytes: 4 * mib })
+    const log = tieredLog({ objects: [{ batches: 100, batchBytes: 100_000 }], cacheBytes: 4 * mib })
     await readOn(log)
     await log.clock.run(1000)
     assert.equal(log.reader.cache.spareBytes, log.reader.cache.bytesMax)

@@ -8,30 +8,30 @@
 import { TidelogError } from '../base/errors.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import { type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
-import type { ArchivedRange, PartitionId, Segment } from '../chain/segment.ts'
+import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { endOf } from '../log/read.ts'
 import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
 import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { BlockCache, type HeldBlock } from './block-cache.ts'
-import { BlockLoads, type NoBlock, slowMsMax } from './block-loads.ts'
+import { BlockLoader, type NoBlock, slowMsMax } from './block-loads.ts'
 import { DirectoryCache, directoryName, type RangeInStore } from './directory-cache.ts'
 import { type ClusterId, parsePartitionRef, partitionObjectKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
-import { type ArchivedPart, blockAt, blockName, needsScan, type PlacedBlock } from './object-part.ts'
-import { PartScans } from './part-scans.ts'
+import { blockAt, blockName, needsScan, type PlacedBlock, type TieredPart } from './object-part.ts'
+import { ObjectPartScans } from './part-scans.ts'
 import { ReadAhead, type Reader } from './read-ahead.ts'
-import { RecentFindings } from './recent-findings.ts'
-import { StoreGets } from './store-gets.ts'
+import { RecentStoreProblems } from './recent-findings.ts'
+import { RetryingStoreGets } from './store-gets.ts'
 
 /**
  * Returns the current metadata record of the segment that contains an offset, or null if that segment should not be
  * read from the store.
  */
-export type ArchivedSegments = (offset: Offset) => Pick<Segment, 'archive'> | null
+export type TieredSegments = (offset: Offset) => Pick<Segment, 'archive'> | null
 
-export interface ArchiveRequest {
+export interface ObjectReadRequest {
   readonly from: Offset
   readonly bytesMax: number
   /** Return the first batch however large it is. */
@@ -39,11 +39,11 @@ export interface ArchiveRequest {
   readonly waitMs: number
 }
 
-export type ArchiveRead =
+export type ObjectRead =
   /** Whole batches; the first may begin below `from`. `release` must be called once. */
-  { readonly kind: 'records'; readonly records: Rope; readonly release: () => void } | ArchiveMiss
+  { readonly kind: 'records'; readonly records: Rope; readonly release: () => void } | ObjectReadMiss
 
-export type ArchiveMiss =
+export type ObjectReadMiss =
   /** The records have not arrived yet. A later read may find them. */
   | { readonly kind: 'late' }
   /** The store has not responded for a long time, or the object has a format that this version cannot read. */
@@ -51,14 +51,14 @@ export type ArchiveMiss =
   /** The records up to `end` are lost. */
   | { readonly kind: 'damaged'; readonly end: Offset }
 
-export interface ArchiveDamage {
+export interface ObjectCorruption {
   readonly partition: PartitionId
   readonly from: Offset
   readonly to: Offset
   readonly sentence: string
 }
 
-export interface ArchiveReaderOptions {
+export interface ObjectReaderOptions {
   readonly store: Pick<ObjectStore, 'get'>
   readonly clock: Clock
   readonly clusterId: ClusterId
@@ -66,13 +66,13 @@ export interface ArchiveReaderOptions {
   readonly cacheBytes: number
   /** The rate limit for reads from the store. Absent for no limit. */
   readonly bytesPerSecondMax?: () => number
-  readonly onDamage: (damage: ArchiveDamage) => void
+  readonly onDamage: (damage: ObjectCorruption) => void
   /** Overwrites released memory, to expose a use after release. */
   readonly wipesMemory?: boolean
 }
 
 /** A batch from a scan of a segment. `bytes` is null if it is corrupt. */
-export interface ArchivedBatch {
+export interface TieredBatch {
   readonly header: BatchHeader
   readonly bytes: Rope | null
   /** Whether its header is known to state the real maximum timestamp of its records. */
@@ -81,37 +81,37 @@ export interface ArchivedBatch {
 
 /** How often the metadata is consulted for a missing object, which may have been replaced meanwhile. */
 const looksMax = 3
-const late: ArchiveMiss = { kind: 'late' }
-const unavailable: ArchiveMiss = { kind: 'unavailable' }
+const late: ObjectReadMiss = { kind: 'late' }
+const unavailable: ObjectReadMiss = { kind: 'unavailable' }
 
 /** A reader's current position. */
 interface Place {
   readonly id: PartitionId
-  readonly segments: ArchivedSegments
-  readonly part: ArchivedPart
+  readonly segments: TieredSegments
+  readonly part: TieredPart
   /** The index of the block within the part. */
   readonly at: number
   readonly reader: Reader
 }
 
-export class ArchiveReader {
+export class ObjectReader {
   readonly cache: BlockCache
-  readonly gets: StoreGets
+  readonly gets: RetryingStoreGets
   readonly counts = { hits: 0, misses: 0 }
-  readonly #options: ArchiveReaderOptions
+  readonly #options: ObjectReaderOptions
   readonly #directories: DirectoryCache
-  readonly #loads: BlockLoads
+  readonly #loads: BlockLoader
   readonly #ahead: ReadAhead
-  readonly #scans: PartScans
+  readonly #scans: ObjectPartScans
   /** Objects that were recently found missing. */
-  readonly #missing: RecentFindings<'missing'>
+  readonly #missing: RecentStoreProblems<'missing'>
 
-  constructor(options: ArchiveReaderOptions) {
+  constructor(options: ObjectReaderOptions) {
     const { store, clock, cacheBytes, onDamage, wipesMemory = false } = options
     this.#options = options
     const blockBytes = Math.floor((cacheBytes * 7) / 8)
     this.cache = new BlockCache(blockBytes, wipesMemory)
-    this.gets = new StoreGets(store, clock, options.bytesPerSecondMax)
+    this.gets = new RetryingStoreGets(store, clock, options.bytesPerSecondMax)
     this.#directories = new DirectoryCache({
       bytesMax: cacheBytes - blockBytes,
       gets: this.gets,
@@ -119,7 +119,7 @@ export class ArchiveReader {
       onUnusable: ({ partition, range }, sentence) =>
         onDamage({ partition, from: range.base, to: range.end, sentence }),
     })
-    this.#loads = new BlockLoads({
+    this.#loads = new BlockLoader({
       cache: this.cache,
       gets: this.gets,
       clock,
@@ -127,8 +127,8 @@ export class ArchiveReader {
         onDamage({ partition, from, to, sentence: `the object ${key} is corrupt at byte ${position}` }),
     })
     this.#ahead = new ReadAhead(clock, blockBytes)
-    this.#scans = new PartScans(this.gets, clock)
-    this.#missing = new RecentFindings(clock)
+    this.#scans = new ObjectPartScans(this.gets, clock)
+    this.#missing = new RecentStoreProblems(clock)
   }
 
   /** The memory used by cached blocks and directories. */
@@ -145,7 +145,7 @@ export class ArchiveReader {
     this.gets.close()
   }
 
-  async read(id: PartitionId, segments: ArchivedSegments, request: ArchiveRequest): Promise<ArchiveRead> {
+  async read(id: PartitionId, segments: TieredSegments, request: ObjectReadRequest): Promise<ObjectRead> {
     const { clock } = this.#options
     const untilMs = clock.monotonicMs() + request.waitMs
     const part = await this.#partAt(id, segments, request.from, untilMs)
@@ -167,9 +167,9 @@ export class ArchiveReader {
    */
   async *batches(
     id: PartitionId,
-    segments: ArchivedSegments,
+    segments: TieredSegments,
     wanted: { readonly from: Offset; readonly to: Offset; readonly sinceMs: number; readonly waitMs: number },
-  ): AsyncGenerator<ArchivedBatch> {
+  ): AsyncGenerator<TieredBatch> {
     const untilMs = () => this.#options.clock.monotonicMs() + wanted.waitMs
     const reader = this.#ahead.begin()
     for (let from = wanted.from; from < wanted.to; ) {
@@ -207,7 +207,7 @@ export class ArchiveReader {
    */
   async transactionsAt(
     id: PartitionId,
-    segments: ArchivedSegments,
+    segments: TieredSegments,
     offset: Offset,
     waitMs: number,
   ): Promise<{ readonly known: SegmentTransactions | null; readonly end: Offset }> {
@@ -243,10 +243,10 @@ export class ArchiveReader {
    */
   async #partAt(
     id: PartitionId,
-    segments: ArchivedSegments,
+    segments: TieredSegments,
     from: Offset,
     untilMs: number,
-  ): Promise<ArchivedPart | ArchiveMiss> {
+  ): Promise<TieredPart | ObjectReadMiss> {
     let lost: RangeInStore | null = null
     for (let look = 1; look <= looksMax; look++) {
       const range = segments(from)?.archive.find(({ base, end }) => base <= from && from < end)
@@ -267,7 +267,7 @@ export class ArchiveReader {
     return { kind: 'damaged', end: range.end }
   }
 
-  async #blockAt(place: Place, untilMs: number): Promise<HeldBlock | ArchiveMiss> {
+  async #blockAt(place: Place, untilMs: number): Promise<HeldBlock | ObjectReadMiss> {
     const { part, at } = place
     const block = part.blocks[at] as PlacedBlock
     if (this.#loads.isSettled(part, block)) this.counts.hits++
@@ -282,7 +282,7 @@ export class ArchiveReader {
     return taken === 'missing' ? late : this.#miss(taken, block.end)
   }
 
-  #miss(why: Exclude<NoBlock, 'missing'>, end: Offset): ArchiveMiss {
+  #miss(why: Exclude<NoBlock, 'missing'>, end: Offset): ObjectReadMiss {
     if (why === 'damaged') return { kind: 'damaged', end }
     return why === 'unreadable' || this.gets.awayMs >= slowMsMax ? unavailable : late
   }
@@ -332,7 +332,7 @@ export class ArchiveReader {
   }
 
   /** Collects batches from the first block, and from the following blocks that are already cached. */
-  #collect(part: ArchivedPart, at: number, first: HeldBlock, { from, bytesMax, minOne }: ArchiveRequest) {
+  #collect(part: TieredPart, at: number, first: HeldBlock, { from, bytesMax, minOne }: ObjectReadRequest) {
     const chunks: Buffer[] = []
     const held: HeldBlock[] = []
     let bytes = 0
@@ -358,7 +358,7 @@ export class ArchiveReader {
   }
 }
 
-function isSameUploader(one: ArchivedRange, other: ArchivedRange | undefined): boolean {
+function isSameUploader(one: UploadedRange, other: UploadedRange | undefined): boolean {
   const [a, b] = [parsePartitionRef(one.object), parsePartitionRef(other?.object ?? '')]
   return a !== null && b !== null && a.nodeId === b.nodeId && a.incarnation === b.incarnation
 }
@@ -382,7 +382,7 @@ function cutBatches(block: Buffer, from: Offset, bytesMax: number, minOne: boole
   return { bytes: block.subarray(start, to), end, isToEnd: to === block.length }
 }
 
-function* batchesIn(block: Buffer, from: Offset, isStated: boolean): Generator<ArchivedBatch> {
+function* batchesIn(block: Buffer, from: Offset, isStated: boolean): Generator<TieredBatch> {
   for (let at = 0; at + batchHeaderBytes <= block.length; ) {
     const header = readBatchHeader(block, at)
     if (endOf(header) > from) yield { header, bytes: ropeOf(block.subarray(at, at + header.bytes)), isStated }
@@ -391,7 +391,7 @@ function* batchesIn(block: Buffer, from: Offset, isStated: boolean): Generator<A
 }
 
 /** A placeholder batch that stands for a whole range of lost offsets. */
-function lostBatch(base: Offset, end: Offset, maxTimestamp = -1, leaderEpoch = -1 as LeaderEpoch): ArchivedBatch {
+function lostBatch(base: Offset, end: Offset, maxTimestamp = -1, leaderEpoch = -1 as LeaderEpoch): TieredBatch {
   const nobody = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
   const about = { baseOffset: base, lastOffsetDelta: end - base - 1, leaderEpoch, maxTimestamp, ...nobody }
   const header = { ...about, bytes: 0, magic: 2, crc: 0, attributes: 0, baseTimestamp: maxTimestamp, recordCount: 0 }

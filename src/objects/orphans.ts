@@ -8,13 +8,7 @@ import type { Offset } from '../base/ids.ts'
 import { archivedEnd, isArchived, type Partition, type PartitionId, partitionKey } from '../chain/segment.ts'
 import { folderOfObjects, folderOfShared, objectOf } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
-import {
-  firstMendingNumber,
-  type JournalKey,
-  type ObjectName,
-  type PartitionObject,
-  parsePartitionRef,
-} from './keys.ts'
+import { firstRepairNumber, type JournalKey, type ObjectName, type PartitionObject, parsePartitionRef } from './keys.ts'
 
 interface Known {
   readonly objects: ReadonlySet<string>
@@ -22,7 +16,7 @@ interface Known {
 }
 
 /** Checks many objects against one metadata state, and collects each partition's references only once. */
-export class Orphans {
+export class OrphanDetector {
   readonly #metadata: Metadata
   readonly #partitions = new Map<string, Known | null>()
 
@@ -57,7 +51,7 @@ export class Orphans {
     const { nodes, removedNodes } = this.#metadata
     const node = nodes.get(nodeId)
     if (node === undefined) return incarnation <= (removedNodes.get(nodeId) ?? -1)
-    return incarnation < node.incarnation || (incarnation === node.incarnation && number < firstMendingNumber)
+    return incarnation < node.incarnation || (incarnation === node.incarnation && number < firstRepairNumber)
   }
 
   #known(id: PartitionId): Known | null {

@@ -7,7 +7,7 @@ import type { Clock } from '../io/clock.ts'
 /** A long wait is split into short sleeps, so that a changed rate applies to it too. */
 const sleepMsMax = 1000
 
-export class Pace {
+export class ByteRateLimiter {
   readonly #clock: Clock
   readonly #sleep: (waitMs: number) => Promise<void>
   readonly #bytesPerSecond: () => number

@@ -6,7 +6,7 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
-import { NewestMap } from '../base/newest-map.ts'
+import { BoundedMap } from '../base/newest-map.ts'
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import type { Segment } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'
@@ -19,8 +19,8 @@ import { type TransactionPart, transactionPart } from '../wire/control-batch.ts'
 import { type BatchHeader, readBatchHeader } from '../wire/record-batch.ts'
 import { isOfObject } from './directory.ts'
 import type { ObjectPart } from './object-format.ts'
-import { type ArchivedPart, archivedPart, isSoundBlock, needsScan, type PlacedBlock } from './object-part.ts'
-import type { StoreGets } from './store-gets.ts'
+import { isValidBlock, needsScan, type PlacedBlock, type TieredPart, tieredPart } from './object-part.ts'
+import type { RetryingStoreGets } from './store-gets.ts'
 
 type Store = Pick<ObjectStore, 'get'>
 
@@ -29,18 +29,18 @@ const pieceBytesMax = 2 << 20
 const scansMax = 64
 
 /** The scans of one reader. Each runs once however many fetches wait for it, and continues after they time out. */
-export class PartScans {
-  readonly #gets: StoreGets
+export class ObjectPartScans {
+  readonly #gets: RetryingStoreGets
   readonly #clock: Clock
-  readonly #scans = new NewestMap<string, Promise<SegmentTransactions | null>>(scansMax)
+  readonly #scans = new BoundedMap<string, Promise<SegmentTransactions | null>>(scansMax)
 
-  constructor(gets: StoreGets, clock: Clock) {
+  constructor(gets: RetryingStoreGets, clock: Clock) {
     this.#gets = gets
     this.#clock = clock
   }
 
   /** Returns null if corruption hides the outcome of a transaction. Rejects with OVERLOADED after `waitMs`. */
-  async transactionsOf(part: ArchivedPart, waitMs: number): Promise<SegmentTransactions | null> {
+  async transactionsOf(part: TieredPart, waitMs: number): Promise<SegmentTransactions | null> {
     const scan = this.#scans.get(part.key) ?? this.#begin(part)
     this.#scans.set(part.key, scan)
     const { promise: late, reject } = Promise.withResolvers<never>()
@@ -54,7 +54,7 @@ export class PartScans {
     }
   }
 
-  async #begin(part: ArchivedPart): Promise<SegmentTransactions | null> {
+  async #begin(part: TieredPart): Promise<SegmentTransactions | null> {
     const get = (key: string, range: ObjectRange) => {
       const askedMs = this.#clock.monotonicMs()
       return this.#gets.get({ key, range, askedMs: () => askedMs })
@@ -82,7 +82,7 @@ export async function completePart(
   part: ObjectPart,
   endedMs: number | null,
 ): Promise<ObjectPart> {
-  const placed = archivedPart(key, part)
+  const placed = tieredPart(key, part)
   // Only the last part lacks its producers.
   if (endedMs === null || !needsScan(placed, true)) return part
   const table: ProducerTable = new Map()
@@ -100,7 +100,7 @@ export const endTimesOf = (chain: readonly Pick<Segment, 'base' | 'createdAtMs'>
 
 async function scanPart(
   store: Store,
-  part: ArchivedPart,
+  part: TieredPart,
   onBatch: (header: BatchHeader, transaction: TransactionPart) => void = () => {},
 ): Promise<SegmentTransactions | null> {
   const scan = new TransactionScan(part.base)
@@ -111,7 +111,7 @@ async function scanPart(
     const bytes = flattenRope((await store.get(part.key, { from, length })).bytes)
     for (const block of piece) {
       const batches = bytes.subarray(block.position - from, block.position - from + block.length)
-      if (!isSoundBlock(batches, part, block)) continue
+      if (!isValidBlock(batches, part, block)) continue
       if (block.offset !== next) scan.gap()
       next = block.end
       for (let at = 0; at < batches.length; ) {

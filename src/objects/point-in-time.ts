@@ -10,7 +10,7 @@
  * copies only new ones.
  */
 import { TidelogError } from '../base/errors.ts'
-import { sideBySide } from '../base/side-by-side.ts'
+import { forEachConcurrently } from '../base/side-by-side.ts'
 import { folderOfShared } from '../cluster/archived-segments.ts'
 import type { Journal } from '../cluster/journals.ts'
 import type { Metadata } from '../cluster/metadata.ts'
@@ -24,16 +24,16 @@ import {
   isSeal,
   journalFolder,
   journalObjectKey,
-  keyOfCondemned,
   metadataFolder,
   parseJournalKey,
   sharedObjectKey,
+  spreadKey,
 } from './keys.ts'
 import { isAfter, logFolder, parseLogKey, replayLog } from './metadata-log.ts'
-import { decodeClusterCopy } from './metadata-snapshot.ts'
-import { foundIn, newestEra } from './store-ownership.ts'
+import { decodeClusterSnapshot } from './metadata-snapshot.ts'
+import { newestEra, parseMetadataListing } from './store-ownership.ts'
 
-export interface CopyIo {
+export interface PointInTimeIo {
   /** A store that retries requests when that may help. */
   readonly store: Pick<ObjectStore, 'list' | 'get'>
   readonly clock: Clock
@@ -59,7 +59,7 @@ const attemptsMax = 30
 const copiesMax = 8
 const secondMs = 1000
 
-export async function copyPointInTime(io: CopyIo, clusterId: ClusterId): Promise<PointInTime> {
+export async function copyPointInTime(io: PointInTimeIo, clusterId: ClusterId): Promise<PointInTime> {
   const copied = new Map<string, Promise<boolean>>()
   const copy = (entry: ObjectEntry) => {
     const copying = copied.get(entry.key) ?? io.copy(entry).then(() => true, falseIfGone)
@@ -91,7 +91,7 @@ function falseIfGone(error: unknown): false {
 
 /** Returns false if the store no longer shows what it had at the chosen moment. */
 async function attempt(
-  store: CopyIo['store'],
+  store: PointInTimeIo['store'],
   clusterId: ClusterId,
   copy: (entry: ObjectEntry) => Promise<boolean>,
 ): Promise<PointInTime | false> {
@@ -111,7 +111,7 @@ async function attempt(
   const first = [...listed.flatMap(({ objects }) => objects), ...then.entries.map(entry => [entry.key, entry] as const)]
   const [now] = await Promise.all([
     metadataAt(store, clusterId, Number.POSITIVE_INFINITY),
-    sideBySide(copiesMax, first, ([key, entry]) => take(key, entry)),
+    forEachConcurrently(copiesMax, first, ([key, entry]) => take(key, entry)),
   ])
   await takeInventory(store, clusterId, metadata, ({ key }, entry) => take(key, entry))
   // The first number that a listing lacks is the journal's end, unless a trim or a takeover has deleted that object.
@@ -123,15 +123,15 @@ async function attempt(
 }
 
 /** Loads the metadata as of `atMs`. Returns null if a part of it has been deleted. */
-async function metadataAt(store: CopyIo['store'], clusterId: ClusterId, atMs: number) {
+async function metadataAt(store: PointInTimeIo['store'], clusterId: ClusterId, atMs: number) {
   const all = await listFolder(store, metadataFolder(clusterId))
-  if (foundIn([...all.values()]).copies.length === 0)
+  if (parseMetadataListing([...all.values()]).copies.length === 0)
     throw new TidelogError('CONFIG', `the object store has no metadata of cluster ${nameOf(clusterId)}`)
   const isOld = ({ changedMs }: ObjectEntry) => changedMs < atMs
-  const newest = foundIn([...all.values()].filter(isOld)).copies.at(-1)
+  const newest = parseMetadataListing([...all.values()].filter(isOld)).copies.at(-1)
   if (newest === undefined) return null
   const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })
-  const metadata = decodeMetadata(decodeClusterCopy(bytes, newest.key, clusterId).saved.state)
+  const metadata = decodeMetadata(decodeClusterSnapshot(bytes, newest.key, clusterId).saved.state)
   const log = [...(await listFolder(store, logFolder(clusterId))).values()].filter(isOld).flatMap(entry => {
     const key = parseLogKey(entry.key, entry.size)
     return key !== null && isAfter(key, newest) ? [{ ...key, ...entry }] : []
@@ -139,18 +139,18 @@ async function metadataAt(store: CopyIo['store'], clusterId: ClusterId, atMs: nu
   await replayLog({ store, warn: () => {} }, clusterId, metadata, log)
   if (log.some(one => isAfter(one, metadata))) return null
   const entries = [all.get(newest.key) as ObjectEntry, ...log]
-  return { metadata, entries, newestEra: newestEra(foundIn([...all.values()])) }
+  return { metadata, entries, newestEra: newestEra(parseMetadataListing([...all.values()])) }
 }
 
 /**
  * Lists a journal's objects as of `atMs`. `unlisted` is the first number that the listing lacks, or null if the listing
  * ends at a seal or continues beyond that moment.
  */
-async function journalAt(store: CopyIo['store'], clusterId: ClusterId, journal: Journal, atMs: number) {
+async function journalAt(store: PointInTimeIo['store'], clusterId: ClusterId, journal: Journal, atMs: number) {
   const { id, from } = journal
   const [numbered, shared] = await Promise.all([
     journal.store === '' ? listFolder(store, journalFolder(clusterId, id)) : null,
-    listFolder(store, keyOfCondemned(clusterId, folderOfShared(id))),
+    listFolder(store, spreadKey(clusterId, folderOfShared(id))),
   ])
   const objects: (readonly [string, ObjectEntry | null])[] = [
     ...[...(numbered ?? [])].filter(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
-import type { ArchivedRange } from '../chain/segment.ts'
+import type { UploadedRange } from '../chain/segment.ts'
 import { noTransaction, type ProducerState } from '../log/producers.ts'
 import type { ObjectPart } from './object-format.ts'
 import { producersAtEnd } from './producers-at-end.ts'
@@ -22,7 +22,7 @@ async function startBehind(objects: readonly (ProducerState | null)[], openSince
     producers: producer === null ? [] : [producer],
     knowsProducers: false,
     open: openSince === null ? [] : [{ producerId: 1, firstOffset: openSince }],
-  })) as unknown as (ObjectPart & ArchivedRange)[]
+  })) as unknown as (ObjectPart & UploadedRange)[]
   const end = (objects.length * length) as Offset
   const [found] = await producersAtEnd(parts.toReversed(), end, async range => [range as (typeof parts)[number]])
   return found?.transactionStart

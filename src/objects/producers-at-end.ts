@@ -7,7 +7,7 @@
  * sequence gap.
  */
 import type { Offset } from '../base/ids.ts'
-import type { ArchivedRange } from '../chain/segment.ts'
+import type { UploadedRange } from '../chain/segment.ts'
 import { toProducers } from '../log/producer-table.ts'
 import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from '../log/producers.ts'
 import { isOfObject } from './directory.ts'
@@ -24,9 +24,9 @@ const objectsMax = 32
  * producer may then leave a sequence gap.
  */
 export async function producersAtEnd(
-  archive: Iterable<ArchivedRange>,
+  archive: Iterable<UploadedRange>,
   end: Offset,
-  partsOf: (range: ArchivedRange) => Promise<readonly ObjectPart[]>,
+  partsOf: (range: UploadedRange) => Promise<readonly ObjectPart[]>,
   isComplete = false,
 ): Promise<ProducerState[]> {
   const found: ObjectPart[] = []
@@ -61,7 +61,7 @@ function goingOn(before: ProducerState | undefined, later: ProducerState): Produ
 }
 
 /** A corrupt or missing object is skipped here. It is reported when its records are read. */
-async function partsOrNone(range: ArchivedRange, partsOf: (range: ArchivedRange) => Promise<readonly ObjectPart[]>) {
+async function partsOrNone(range: UploadedRange, partsOf: (range: UploadedRange) => Promise<readonly ObjectPart[]>) {
   try {
     return await partsOf(range)
   } catch (error) {

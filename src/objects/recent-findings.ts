@@ -7,7 +7,7 @@ import type { Clock } from '../io/clock.ts'
 const believedMs = 60_000
 const keptMax = 1000
 
-export class RecentFindings<Finding> {
+export class RecentStoreProblems<Finding> {
   readonly #clock: Clock
   readonly #found = new Map<string, { readonly finding: Finding; readonly foundMs: number }>()
 

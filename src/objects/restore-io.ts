@@ -36,7 +36,7 @@ export interface RestoreIo {
   readonly warn: (message: string) => void
 }
 
-export interface Taking extends RestoreIo {
+export interface RestoreContext extends RestoreIo {
   readonly clusterId: ClusterId
   readonly nextName: () => ObjectName
   /** Returns the transaction outcomes from the coordinators' logs. */

@@ -9,7 +9,6 @@
  */
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
 import {
-  type ArchivedRange,
   archivedBytes,
   archivedEnd,
   isArchived,
@@ -17,11 +16,12 @@ import {
   type Partition,
   type PartitionId,
   type Segment,
+  type UploadedRange,
   writtenAs,
 } from '../chain/segment.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/archived-segments.ts'
 import { archives } from '../cluster/commands.ts'
-import { leaderEpochInLife, leastLeaderEpoch, skippedBetween } from '../cluster/lives.ts'
+import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/lives.ts'
 import { Metadata, type Topic } from '../cluster/metadata.ts'
 import type { ObjectRef } from './keys.ts'
 import { type ObjectPart, rangeOf } from './object-format.ts'
@@ -115,7 +115,7 @@ function cutAt(segment: Segment, end: Offset): Segment {
 }
 
 /** The checksum of a segment with several parts is left unknown. Only replicas on disks are compared with it. */
-function grownBy(segment: Segment, part: ObjectPart, range: ArchivedRange): Segment {
+function grownBy(segment: Segment, part: ObjectPart, range: UploadedRange): Segment {
   return {
     ...segment,
     end: part.end,
@@ -182,7 +182,7 @@ export const restoredIncarnation = (copy: Metadata, nodeId: NodeId, era: number)
 /** Builds metadata with only this node and no replicas on disk. Other nodes join anew, with empty disks. */
 export function restoredMetadata(copy: Metadata, options: RestoreOptions): RestoredMetadata {
   const { era, nowMs, nodeId, diskId, kept, highWatermark } = options
-  const epochIn = (newest: number) => leaderEpochInLife(newest, copy.era, era, leastLeaderEpoch(era, nowMs))
+  const epochIn = (newest: number) => leaderEpochInGeneration(newest, copy.era, era, leastLeaderEpoch(era, nowMs))
   const skipped = skippedBetween(copy.era, era)
   const metadata = new Metadata()
   metadata.featureLevel = Math.max(copy.featureLevel, archives)

@@ -14,7 +14,7 @@ export const waitMsMax = 30_000
 type Wait = (waitMs: number, error: TidelogError) => Promise<void>
 
 /** Retries `ask` until it succeeds. Errors that a retry cannot fix are thrown at once. */
-export async function askAgain<T>(ask: () => Promise<T>, wait: Wait): Promise<T> {
+export async function withRetries<T>(ask: () => Promise<T>, wait: Wait): Promise<T> {
   for (let waitMs = firstWaitMs; ; waitMs = nextBackoffMs(waitMs, waitMsMax)) {
     try {
       return await ask()
@@ -28,10 +28,10 @@ export async function askAgain<T>(ask: () => Promise<T>, wait: Wait): Promise<T>
 /** A view of `store` that retries each failed request. */
 export function retryingStore(store: ObjectStore, wait: Wait): ObjectStore {
   return {
-    put: (...request) => askAgain(() => store.put(...request), wait),
-    get: (...request) => askAgain(() => store.get(...request), wait),
-    list: (...request) => askAgain(() => store.list(...request), wait),
-    remove: keys => askAgain(() => store.remove(keys), wait),
+    put: (...request) => withRetries(() => store.put(...request), wait),
+    get: (...request) => withRetries(() => store.get(...request), wait),
+    list: (...request) => withRetries(() => store.list(...request), wait),
+    remove: keys => withRetries(() => store.remove(keys), wait),
     close: () => store.close(),
   }
 }
@@ -52,9 +52,9 @@ const patientAttemptsMax = 3
  * Retries a few times, for checks of a store. One refusal or lost response is not conclusive, but a store that stays
  * unreachable must not block the check.
  */
-export function patiently<T>(ask: () => Promise<T>, sleep: Sleep): Promise<T> {
+export function withFewRetries<T>(ask: () => Promise<T>, sleep: Sleep): Promise<T> {
   let attempts = 0
-  return askAgain(ask, (_, error) =>
+  return withRetries(ask, (_, error) =>
     needsOperator(error) || ++attempts === patientAttemptsMax ? Promise.reject(error) : sleep(keyPauseMs),
   )
 }

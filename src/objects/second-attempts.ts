@@ -29,7 +29,7 @@ const smallBytes = 64 << 10
 const assumedBytesPerMs = 10_000
 
 export function withSecondAttempts(store: ObjectStore, clock: Clock): ObjectStore {
-  const attempts = new SecondAttempts(clock)
+  const attempts = new HedgedRequests(clock)
   return {
     get traits() {
       return store.traits
@@ -43,7 +43,7 @@ export function withSecondAttempts(store: ObjectStore, clock: Clock): ObjectStor
   }
 }
 
-class SecondAttempts {
+class HedgedRequests {
   readonly #clock: Clock
   /**
    * The size and duration of the latest request of each operation and size class. Failed requests count too, because a

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { ShortTurns } from './short-turns.ts'
+import { TimeSlicer } from './short-turns.ts'
 
 describe('short turns', () => {
   it('are as long in all as that of the others was, up to a millisecond, and each gets his', async () => {
     const clock = new ManualClock()
     let nowMs = 0
-    const turns = new ShortTurns({
+    const turns = new TimeSlicer({
       nowMs: () => 0,
       monotonicMs: () => nowMs,
       setTimer: (ms, task) => clock.setTimer(ms, task),
@@ -34,7 +34,7 @@ describe('short turns', () => {
   })
 
   it('go on behind one that fails', async () => {
-    const turns = new ShortTurns(new ManualClock())
+    const turns = new TimeSlicer(new ManualClock())
     const failing = () => turns.run(() => assert.fail('it failed'))
     await assert.rejects(failing, /it failed/)
     assert.equal(await turns.run(() => 1), 1)

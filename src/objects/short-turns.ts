@@ -10,7 +10,7 @@ import { type Clock, sleep } from '../io/clock.ts'
 const turnMsMin = 0.1
 const turnMsMax = 1
 
-export class ShortTurns {
+export class TimeSlicer {
   readonly #clock: Clock
   readonly #letOthersGo: () => Promise<void>
   #heldMs = 0

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
 import { ropeOf } from '../base/rope.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { StoreGets } from './store-gets.ts'
+import { RetryingStoreGets } from './store-gets.ts'
 
 type Latency = (request: number) => number
 
@@ -18,7 +18,7 @@ function getsWith(latencyMs: Latency, bytesPerSecondMax = Number.POSITIVE_INFINI
       return { bytes: ropeOf(Buffer.alloc(1000)), size: 1000 }
     },
   }
-  const gets = new StoreGets(store, clock, () => bytesPerSecondMax)
+  const gets = new RetryingStoreGets(store, clock, () => bytesPerSecondMax)
   const get = () => gets.get({ key: 'k', range: { from: 0, length: 1000 }, askedMs: () => clock.monotonicMs() })
   return { clock, asked, gets, get }
 }
@@ -67,7 +67,7 @@ describe('gets from the store', () => {
         return { bytes: ropeOf(Buffer.alloc(1)), size: 1 }
       },
     }
-    const gets = new StoreGets(store, clock)
+    const gets = new RetryingStoreGets(store, clock)
     const get = (key: string) => gets.get({ key, range: { last: 1 }, askedMs: () => clock.monotonicMs() })
     const waiting = get('a')
     await clock.run(50_000)

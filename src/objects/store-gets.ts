@@ -8,11 +8,11 @@
 import { TidelogError } from '../base/errors.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { ObjectBytes, ObjectRange, ObjectStore } from '../io/object-store.ts'
-import { SecondGet } from './hedged-get.ts'
-import { Pace } from './pace.ts'
-import { askAgain } from './retry.ts'
+import { HedgedGet } from './hedged-get.ts'
+import { ByteRateLimiter } from './pace.ts'
+import { withRetries } from './retry.ts'
 
-export interface Wanted {
+export interface GetRequest {
   readonly key: string
   readonly range: ObjectRange
   /** When a reader last asked for these bytes, in monotonic time. */
@@ -24,13 +24,13 @@ const awayMsMin = 1000
 /** A GET that no reader has asked for in this long is abandoned. */
 const wantedMs = 60_000
 
-export class StoreGets {
+export class RetryingStoreGets {
   readonly counts = { gets: 0, bytes: 0 }
   readonly #store: Pick<ObjectStore, 'get'>
   readonly #clock: Clock
   /** Delays GETs that would exceed the rate limit. */
-  readonly #pace: Pace
-  readonly #second: SecondGet
+  readonly #pace: ByteRateLimiter
+  readonly #second: HedgedGet
   readonly #turns: (() => void)[] = []
   readonly #sleepers = new Set<() => void>()
   #underWay = 0
@@ -40,8 +40,8 @@ export class StoreGets {
   constructor(store: Pick<ObjectStore, 'get'>, clock: Clock, bytesPerSecondMax = () => Number.POSITIVE_INFINITY) {
     this.#store = store
     this.#clock = clock
-    this.#second = new SecondGet(clock)
-    this.#pace = new Pace(clock, waitMs => sleep(clock, waitMs), bytesPerSecondMax)
+    this.#second = new HedgedGet(clock)
+    this.#pace = new ByteRateLimiter(clock, waitMs => sleep(clock, waitMs), bytesPerSecondMax)
   }
 
   /** For how long requests have been failing without any successful response. */
@@ -55,13 +55,13 @@ export class StoreGets {
   }
 
   /** Rejects with STORE_MISSING, with OVERLOADED if no reader wants the result any more, or with CLOSED. */
-  get(wanted: Wanted): Promise<ObjectBytes> {
+  get(wanted: GetRequest): Promise<ObjectBytes> {
     let beganMs = 0
     const ask = () => {
       beganMs = this.#clock.monotonicMs()
       return this.#getOnce(wanted)
     }
-    return askAgain(ask, async waitMs => {
+    return withRetries(ask, async waitMs => {
       this.#awaySinceMs ??= beganMs
       // Jitter, so that GETs that failed together do not retry together.
       await this.#pause(waitMs * (0.75 + spreadOf(wanted) / 2))
@@ -76,7 +76,7 @@ export class StoreGets {
     for (const begin of this.#turns.splice(0)) begin()
   }
 
-  async #getOnce({ key, range }: Wanted): Promise<ObjectBytes> {
+  async #getOnce({ key, range }: GetRequest): Promise<ObjectBytes> {
     // A waiting GET inherits the slot of one that has ended, so it does not raise the count.
     if (this.isBusy) await new Promise<void>(resolve => this.#turns.push(resolve))
     else this.#underWay++
@@ -124,7 +124,7 @@ export class StoreGets {
 }
 
 /** A pseudo-random number from 0 to 1 that depends only on the key and position. */
-function spreadOf({ key, range }: Wanted): number {
+function spreadOf({ key, range }: GetRequest): number {
   const place = 'from' in range ? range.from : 0
   let sum = place % 1009
   for (let i = key.length - 20; i < key.length; i++) sum = (sum * 31 + (key.charCodeAt(i) || 0)) % 1009

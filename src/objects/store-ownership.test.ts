@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { DiskId, NodeId } from '../base/ids.ts'
-import { type CopyKey, type Found, isContested, newestEra, standingOf } from './store-ownership.ts'
+import { isContested, type MetadataListing, newestEra, type SnapshotKey, storeOwnershipOf } from './store-ownership.ts'
 
 interface State {
-  readonly found: Found
+  readonly found: MetadataListing
   readonly deleted: readonly number[]
   readonly old: { readonly at: 'idle' | 'put' | 'look' | 'delete' | 'stopped'; readonly first: number }
   readonly restores: readonly Restore[]
@@ -30,7 +30,7 @@ interface Shortcuts {
 const diskOf = (restore: number) => `disk ${restore}` as DiskId
 const lastObject = 2
 
-function copyOf(era: number, applied: number): CopyKey {
+function copyOf(era: number, applied: number): SnapshotKey {
   return { era, applied, nodeId: 1 as NodeId, incarnation: 1, number: applied, key: `${era}-${applied}`, size: 1 }
 }
 
@@ -47,7 +47,7 @@ function* after(state: State, shortcuts: Shortcuts): Generator<State> {
   }
   if (old.at === 'look') {
     const own = { era: 0, nodeId: 1 as NodeId, incarnation: 1, isOurs: () => false, applied: old.first }
-    const standing = standingOf(found, { ...own, isOlder: false, isFirst: false, hasObjects: true })
+    const standing = storeOwnershipOf(found, { ...own, isOlder: false, isFirst: false, hasObjects: true })
     yield { ...state, old: { ...old, at: standing.kind === 'sound' ? 'delete' : 'stopped' } }
   }
   if (old.at === 'delete') yield { ...state, deleted: [...deleted, old.first - 1], old: { ...old, at: 'idle' } }
@@ -121,7 +121,7 @@ it('advises --take-over and keeping the directory only where the node is not sta
   const flags = { isOlder: false, isFirst: false, hasObjects: true }
   const own = { era: 0, nodeId: 1 as NodeId, incarnation: 1, isOurs: () => false, applied: 1, ...flags }
   const whyOf = (isStateless: boolean) => {
-    const standing = standingOf(found, { ...own, isStateless })
+    const standing = storeOwnershipOf(found, { ...own, isStateless })
     assert.equal(standing.kind, 'stopped')
     return standing.why
   }

@@ -5,9 +5,9 @@
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import type { ObjectEntry } from '../io/object-store.ts'
-import { type MetadataCopyName, parseMetadataKey } from './keys.ts'
+import { type MetadataSnapshotName, parseMetadataKey } from './keys.ts'
 
-export interface CopyKey extends MetadataCopyName {
+export interface SnapshotKey extends MetadataSnapshotName {
   readonly key: string
   /** In bytes. */
   readonly size: number
@@ -19,15 +19,15 @@ export interface ClaimKey {
 }
 
 /** The contents of the `m/` folder, as a listing shows them. */
-export interface Found {
+export interface MetadataListing {
   /** The metadata snapshots, oldest first. */
-  readonly copies: readonly CopyKey[]
+  readonly copies: readonly SnapshotKey[]
   readonly claims: readonly ClaimKey[]
 }
 
 /** Parses a listing that is sorted by key. Names that tidelog did not write are skipped. */
-export function foundIn(entries: readonly Pick<ObjectEntry, 'key' | 'size'>[]): Found {
-  const copies: CopyKey[] = []
+export function parseMetadataListing(entries: readonly Pick<ObjectEntry, 'key' | 'size'>[]): MetadataListing {
+  const copies: SnapshotKey[] = []
   const claims: ClaimKey[] = []
   for (const { key, size } of entries) {
     const said = parseMetadataKey(key)
@@ -38,17 +38,17 @@ export function foundIn(entries: readonly Pick<ObjectEntry, 'key' | 'size'>[]): 
 }
 
 /** The highest era that has a snapshot or a claim. */
-export function newestEra({ copies, claims }: Found): number {
+export function newestEra({ copies, claims }: MetadataListing): number {
   return [...copies, ...claims].reduce((most, { era }) => Math.max(most, era), 0)
 }
 
 /** Whether a foreign disk has claimed this era or a later one. This node must then give up its own claim. */
-export function isContested({ claims }: Found, era: number, isOurs: (diskId: DiskId) => boolean): boolean {
+export function isContested({ claims }: MetadataListing, era: number, isOurs: (diskId: DiskId) => boolean): boolean {
   return claims.some(claim => claim.era >= era && !isOurs(claim.diskId))
 }
 
 /** The state of the node that checks its ownership of the store. */
-export interface Own {
+export interface OwnState {
   readonly era: number
   readonly nodeId: NodeId
   readonly incarnation: number
@@ -72,7 +72,7 @@ export interface Own {
   readonly isStateless?: boolean
 }
 
-export type Standing =
+export type StoreOwnership =
   | { readonly kind: 'sound' }
   /** One of this cluster's disks has claimed a new era, which the metadata does not record yet. */
   | { readonly kind: 'claimed'; readonly era: number }
@@ -103,7 +103,7 @@ const emptiedStore: Stopped = {
   why: `the object store has no data of this cluster, although topics have records there: it is another bucket or prefix, or was emptied; correct --store, or continue without those records with --accept-data-loss (${onEveryNode})`,
 }
 
-export function standingOf(found: Found, own: Own): Standing {
+export function storeOwnershipOf(found: MetadataListing, own: OwnState): StoreOwnership {
   const era = newestEra(found)
   if (era > own.era) {
     const isOwn = !isContested(found, era, own.isOurs) && !found.copies.some(copy => copy.era === era)
@@ -121,12 +121,12 @@ export function standingOf(found: Found, own: Own): Standing {
  * Whether a snapshot of the same era is newer than this node's state: it is from an incarnation of this node that the
  * data directory does not know, or has more applied commands.
  */
-function isLater(copy: MetadataCopyName, { era, nodeId, incarnation, applied }: Own): boolean {
+function isLater(copy: MetadataSnapshotName, { era, nodeId, incarnation, applied }: OwnState): boolean {
   if (copy.era !== era) return false
   return (copy.nodeId === nodeId && copy.incarnation >= incarnation) || (applied !== null && copy.applied > applied)
 }
 
-const stopped = (why: string): Standing => ({ kind: 'stopped', why })
+const stopped = (why: string): StoreOwnership => ({ kind: 'stopped', why })
 
 const restoredElsewhere = (era: number, own: number) =>
   `this cluster was restored from its object store elsewhere, or tidelog cluster recover was run after this data directory was backed up or stopped (era ${era}, and this is era ${own})`

@@ -6,7 +6,7 @@
  */
 import { TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { sideBySide } from '../base/side-by-side.ts'
+import { forEachConcurrently } from '../base/side-by-side.ts'
 import { isInJournal, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
 import { transactionTopicName } from '../cluster/commands.ts'
 import type { Metadata } from '../cluster/metadata.ts'
@@ -18,12 +18,15 @@ import type { KnownOutcomes } from './holes.ts'
 import { parsePartitionKey, partitionFolder } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
 import { type Kept, keptForTakeover, keptOf, takeIn } from './restore.ts'
-import { type FoundObjects, isLost, nameOf, type RestoreIo, type Taking } from './restore-io.ts'
+import { type FoundObjects, isLost, nameOf, type RestoreContext, type RestoreIo } from './restore-io.ts'
 
 /** How many partitions' folders are listed concurrently. */
 const concurrency = 16
 
-export async function takeInAll(io: Omit<Taking, 'knownOutcomes'>, state: Metadata): Promise<Map<PartitionKey, Kept>> {
+export async function takeInAll(
+  io: Omit<RestoreContext, 'knownOutcomes'>,
+  state: Metadata,
+): Promise<Map<PartitionKey, Kept>> {
   const ids = state.allPartitions()
   const all = new Map<PartitionKey, Promise<Kept>>()
   const take = (id: PartitionId): Promise<Kept> => {
@@ -41,7 +44,7 @@ export async function takeInAll(io: Omit<Taking, 'knownOutcomes'>, state: Metada
     return known
   }
   const unreadable = new Map<PartitionId, TidelogError>()
-  await sideBySide(concurrency, ids, async id => {
+  await forEachConcurrently(concurrency, ids, async id => {
     try {
       await take(id)
     } catch (error) {
@@ -74,7 +77,7 @@ const namedMax = 10
  * ones that the snapshot does not know. It is restored as a hole, for which readers get an error, so that the later
  * records are not lost with it.
  */
-async function takeInOne(io: Taking, state: Metadata, id: PartitionId): Promise<Kept> {
+async function takeInOne(io: RestoreContext, state: Metadata, id: PartitionId): Promise<Kept> {
   const partition = state.partition(id)
   if (partition?.chain.some(isInJournal) === true) return keptForTakeover(partition)
   for (let kept = keptOf(partition as NonNullable<typeof partition>); ; ) {
@@ -100,7 +103,7 @@ async function takeInOne(io: Taking, state: Metadata, id: PartitionId): Promise<
 
 /** Finds the first object beyond the restored end that would be accepted if all earlier ones existed. */
 async function firstYounger(
-  io: Taking,
+  io: RestoreContext,
   { nextSegmentId }: Metadata,
   { best, objects }: Run,
 ): Promise<ObjectPart | null> {
@@ -125,7 +128,12 @@ function goneBehind({ chain }: Kept, { nextSegmentId }: Metadata): Segment {
  * Handles a partition that has no object at the snapshot's log start offset, because retention advanced faster than
  * snapshots were uploaded. The log then starts at the oldest upload that is newer than the snapshot.
  */
-async function takeInYoungest(io: Taking, state: Metadata, id: PartitionId, { best, objects }: Run): Promise<Kept> {
+async function takeInYoungest(
+  io: RestoreContext,
+  state: Metadata,
+  id: PartitionId,
+  { best, objects }: Run,
+): Promise<Kept> {
   const behind = [...objects.keys()].filter(base => base > best.end).sort((a, b) => a - b)
   for (const base of behind.slice(0, beginningsMax)) {
     const rest = best.rest.map(segment => ({ ...segment, base }))
@@ -150,7 +158,7 @@ interface Run {
 /**
  * Extends `from` with the objects that continue it without a gap. Also returns the keys of all objects from its end on.
  */
-async function takeInRun(io: Taking, state: Metadata, id: PartitionId, from: Kept): Promise<Run> {
+async function takeInRun(io: RestoreContext, state: Metadata, id: PartitionId, from: Kept): Promise<Run> {
   const folder = partitionFolder(io.clusterId, id)
   const objects = new Map<Offset, string[]>()
   let kept = from

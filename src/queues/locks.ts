@@ -32,7 +32,7 @@ const bucketSize = 1024
 const bucketOf = (offset: number): number => Math.floor(offset / bucketSize)
 const lockBytes = 250
 
-export class Locks {
+export class AcquisitionLocks {
   readonly offsets = new OffsetSet()
   readonly #buckets = new Map<number, Lock[]>()
   readonly #byMember = new Map<string, Set<Lock>>()

@@ -17,7 +17,7 @@ const pageOverheadBytes = 200
 
 export class OffsetSet {
   /** In ascending order. No page is empty. */
-  readonly #pages: Page[] = []
+  readonly #pages: OffsetPage[] = []
   #size = 0
   #memoryBytes = 0
 
@@ -41,7 +41,7 @@ export class OffsetSet {
   /** The first offset of the set at or after `from`. */
   next(from: number): number {
     for (let at = this.#indexOf(pageOf(from)); at < this.#pages.length; at++) {
-      const page = this.#pages[at] as Page
+      const page = this.#pages[at] as OffsetPage
       const base = page.number * pageSize
       const index = page.seek(Math.max(from - base, 0), pageSize, true)
       if (index < pageSize) return base + index
@@ -77,8 +77,8 @@ export class OffsetSet {
   add(from: number, to: number): void {
     if (from >= to) return
     for (let number = pageOf(from), at = this.#indexOf(number); number * pageSize < to; number++, at++) {
-      if (this.#pages[at]?.number !== number) this.#pages.splice(at, 0, new Page(number))
-      this.#assign(this.#pages[at] as Page, from, to, true)
+      if (this.#pages[at]?.number !== number) this.#pages.splice(at, 0, new OffsetPage(number))
+      this.#assign(this.#pages[at] as OffsetPage, from, to, true)
     }
   }
 
@@ -109,7 +109,7 @@ export class OffsetSet {
     if (kept < at) this.#pages.splice(kept, at - kept)
   }
 
-  #assign(page: Page, from: number, to: number, present: boolean): void {
+  #assign(page: OffsetPage, from: number, to: number, present: boolean): void {
     const base = page.number * pageSize
     this.#size -= page.size
     this.#memoryBytes -= page.memoryBytes
@@ -123,7 +123,7 @@ export class OffsetSet {
     let low = 0
     for (let high = this.#pages.length; low < high; ) {
       const middle = (low + high) >>> 1
-      if ((this.#pages[middle] as Page).number < number) low = middle + 1
+      if ((this.#pages[middle] as OffsetPage).number < number) low = middle + 1
       else high = middle
     }
     return low
@@ -141,7 +141,7 @@ export function lowerBound(values: ArrayLike<number>, length: number, value: num
   return low
 }
 
-class Page {
+class OffsetPage {
   readonly number: number
   size = 0
   /** The start and end of each run, ascending. Unused while there is a bitmap. */
@@ -157,8 +157,8 @@ class Page {
     return pageOverheadBytes + (this.#bitmap === null ? this.#edges.length * 8 : bitmapBytes)
   }
 
-  clone(): Page {
-    const page = new Page(this.number)
+  clone(): OffsetPage {
+    const page = new OffsetPage(this.number)
     page.size = this.size
     page.#edges = this.#edges.slice()
     page.#bitmap = this.#bitmap?.slice() ?? null

@@ -15,7 +15,7 @@ import type { Prng } from '../base/prng.ts'
 import type { Clock } from '../io/clock.ts'
 import { deliveryCountMax, dueMsMax, plain } from './details.ts'
 import { blockedMax, KeyOrder } from './key-order.ts'
-import { abandonedMs, type Lock, Locks } from './locks.ts'
+import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import { backoffMs, takeLimit } from './retries.ts'
 import { type QueueState, uncovered } from './state.ts'
@@ -36,7 +36,7 @@ import type {
   Take,
   Taken,
 } from './types.ts'
-import { Unwritten } from './unwritten.ts'
+import { UnwrittenChanges } from './unwritten.ts'
 
 /** Limits on each kind of background work in one step: this many ranges, or the rows of `stepPages` pages. */
 const stepRanges = 2048
@@ -51,8 +51,8 @@ export class Queue {
   readonly #clock: Clock
   readonly #prng: Prng
   #config: QueueConfig
-  readonly #unwritten: Unwritten
-  readonly #locks = new Locks()
+  readonly #unwritten: UnwrittenChanges
+  readonly #locks = new AcquisitionLocks()
   /**
    * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and are not blocked by
    * their key.
@@ -77,7 +77,7 @@ export class Queue {
     this.#config = config
     this.#clock = clock
     this.#prng = prng
-    this.#unwritten = new Unwritten(state)
+    this.#unwritten = new UnwrittenChanges(state)
     this.#unsorted.addAll(state.unfinished)
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
     if (config.order === 'key') this.#orderByKey()

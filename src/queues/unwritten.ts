@@ -16,7 +16,7 @@ import type { Assignment, Change, Range } from './types.ts'
 const rangesMax = 4096
 const rowsMax = 32_768
 
-export class Unwritten {
+export class UnwrittenChanges {
   readonly #state: QueueState
   /**
    * Offsets that changed since the last version began. Offsets at or above `#frontier` need no entry, because the next
@@ -86,7 +86,7 @@ export class Unwritten {
 
   #make(): Change {
     if (this.#begunVersion === this.#durableVersion) this.#beginVersion()
-    const parts: Parts = { finished: [], assigned: [], rows: 0 }
+    const parts: Deps = { finished: [], assigned: [], rows: 0 }
     let reached = 0
     for (const { from, to } of this.#remaining.ranges(0, this.#sentFrontier)) {
       reached = this.#describe(parts, from, to, true)
@@ -112,7 +112,7 @@ export class Unwritten {
    * Adds the state of a range to a change, until the change reaches its size limits. Returns the offset that it
    * reached.
    */
-  #describe(parts: Parts, from: number, to: number, withPlain: boolean): number {
+  #describe(parts: Deps, from: number, to: number, withPlain: boolean): number {
     const { unfinished, details } = this.#state
     let at = from
     while (at < to && parts.finished.length + parts.assigned.length < rangesMax && parts.rows < rowsMax) {
@@ -133,7 +133,7 @@ export class Unwritten {
   }
 }
 
-interface Parts {
+interface Deps {
   readonly finished: Range[]
   readonly assigned: Assignment[]
   rows: number

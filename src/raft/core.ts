@@ -21,12 +21,12 @@ import {
   preCampaign,
 } from './election.ts'
 import type { Effect, RaftEvent, RaftOptions } from './events.ts'
-import { followsLeader, onAppend, onHeartbeat } from './follower.ts'
+import { acceptLeader, onAppend, onHeartbeat } from './follower.ts'
 import { isOfAbandonedHistory, onForget, onRestored, onTakeOver } from './generations.ts'
 import { lastIndex, lastTerm, restoredLog } from './log.ts'
 import { decodeMembership, isSameMember, type Member, type Membership, reachedByMajority } from './membership.ts'
 import { noteMembership } from './membership-history.ts'
-import { isSound } from './message-check.ts'
+import { isValidMessage } from './message-check.ts'
 import type { Append, Heartbeat, Message, SnapshotChunk, TimeoutNow } from './messages.ts'
 import { disconnected } from './progress.ts'
 import { onRead, startRound } from './reads.ts'
@@ -44,7 +44,7 @@ import { onSnapshotAck } from './snapshot-sender.ts'
 import { membershipOf, type Raft } from './state.ts'
 import { entryTypes } from './storage.ts'
 import { onTransfer, tickTransfer } from './transfer.ts'
-import { finishTurn, settleWrites, startTurn, type Turn } from './turn.ts'
+import { finishStep, type StepContext, settleWrites, startStep } from './turn.ts'
 
 export { membershipOf, type Raft } from './state.ts'
 
@@ -98,7 +98,7 @@ export function createRaft({ self, settings, electionTicks, restored, initialMem
 export function step(raft: Raft, event: RaftEvent): Effect[] {
   const { term, role, leader, commit } = raft
   const membership = membershipOf(raft)
-  const turn = startTurn(raft)
+  const turn = startStep(raft)
   dispatch(turn, event)
   invariant(raft.term >= term, 'a term never goes back')
   const leastCommit = event.type === 'forget' ? 0 : commit
@@ -108,10 +108,10 @@ export function step(raft: Raft, event: RaftEvent): Effect[] {
   }
   const latest = raft.memberships.at(-1)!
   if (latest.membership !== membership) turn.effects.push({ do: 'membership', ...latest })
-  return finishTurn(turn)
+  return finishStep(turn)
 }
 
-function dispatch(turn: Turn, event: RaftEvent) {
+function dispatch(turn: StepContext, event: RaftEvent) {
   switch (event.type) {
     case 'tick':
       return onTick(turn, event.electionTicks)
@@ -146,7 +146,7 @@ function dispatch(turn: Turn, event: RaftEvent) {
   }
 }
 
-function onTick(turn: Turn, electionTicks: number): void {
+function onTick(turn: StepContext, electionTicks: number): void {
   const { raft } = turn
   invariant(electionTicks >= raft.settings.electionTicks, 'election timeouts are drawn from the least one upwards')
   raft.electionDraw = electionTicks
@@ -156,7 +156,7 @@ function onTick(turn: Turn, electionTicks: number): void {
   else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(turn)
 }
 
-function tickLeader(turn: Turn) {
+function tickLeader(turn: StepContext) {
   const { raft } = turn
   tickTransfer(turn)
   if (raft.electionElapsed >= raft.settings.electionTicks) {
@@ -178,7 +178,7 @@ function isQuorumActive(raft: Raft): boolean {
   return isQuorum
 }
 
-function onPersisted(turn: Turn, write: number): void {
+function onPersisted(turn: StepContext, write: number): void {
   settleWrites(turn, write)
   countOwnVote(turn)
   advanceCommit(turn)
@@ -196,9 +196,9 @@ function onUnreachable(raft: Raft, nodeId: NodeId): void {
 }
 
 /** Ignores a message unless it is addressed to this node id with this disk id. */
-function onMessage(turn: Turn, message: Message) {
+function onMessage(turn: StepContext, message: Message) {
   const { self } = turn.raft
-  if (!isSound(message) || !isSameMember(message.to, self) || message.from.nodeId === self.nodeId) return
+  if (!isValidMessage(message) || !isSameMember(message.to, self) || message.from.nodeId === self.nodeId) return
   if (isOfAbandonedHistory(turn.raft, message)) return
   switch (message.type) {
     case 'preVote':
@@ -222,8 +222,8 @@ function onMessage(turn: Turn, message: Message) {
   }
 }
 
-function onLeaders(turn: Turn, message: Append | Heartbeat | SnapshotChunk | TimeoutNow) {
-  if (!followsLeader(turn, message)) return
+function onLeaders(turn: StepContext, message: Append | Heartbeat | SnapshotChunk | TimeoutNow) {
+  if (!acceptLeader(turn, message)) return
   switch (message.type) {
     case 'append':
       return onAppend(turn, message)
@@ -247,7 +247,7 @@ type Reply = Exclude<
  * Handles a response. It counts only if it comes from a member and belongs to the term of its request. A response from
  * a non-member does not raise the term either.
  */
-function onReply(turn: Turn, message: Reply) {
+function onReply(turn: StepContext, message: Reply) {
   const { raft } = turn
   const membership: Membership = membershipOf(raft)
   if (!membership.some(seat => isSameMember(seat, message.from))) return
@@ -264,7 +264,7 @@ function onReply(turn: Turn, message: Reply) {
   }
 }
 
-function onFollowers(turn: Turn, message: Exclude<Reply, { readonly type: 'preVoteReply' | 'voteReply' }>) {
+function onFollowers(turn: StepContext, message: Exclude<Reply, { readonly type: 'preVoteReply' | 'voteReply' }>) {
   // `followers` is empty unless this member is the leader.
   const progress = turn.raft.leading.followers.get(message.from.nodeId)
   if (progress === undefined) return

@@ -7,7 +7,7 @@ import type { LogIndex } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { AppliedChecksum } from './messages.ts'
 import type { Raft } from './state.ts'
-import type { Turn } from './turn.ts'
+import type { StepContext } from './turn.ts'
 
 /** How many recent checksums a member keeps for comparison. */
 const checksumsMax = 16
@@ -16,7 +16,7 @@ export function newestChecksum(raft: Raft): AppliedChecksum | null {
   return raft.checksums.at(-1) ?? null
 }
 
-export function onApplied(turn: Turn, index: LogIndex, checksum: number | null): void {
+export function onApplied(turn: StepContext, index: LogIndex, checksum: number | null): void {
   const { raft } = turn
   invariant(index <= raft.handedOut, 'only what was handed out can be applied')
   if (index <= raft.applied) return
@@ -35,13 +35,13 @@ export function onApplied(turn: Turn, index: LogIndex, checksum: number | null):
  * Compares the leader's checksum, or keeps it until this member has applied its index. A newer checksum does not
  * replace one that is still waiting.
  */
-export function onLeadersChecksum(turn: Turn, theirs: AppliedChecksum): void {
+export function onLeadersChecksum(turn: StepContext, theirs: AppliedChecksum): void {
   const { raft } = turn
   if (theirs.index <= raft.applied) compare(turn, theirs)
   else raft.expected ??= theirs
 }
 
-function compare(turn: Turn, theirs: AppliedChecksum): void {
+function compare(turn: StepContext, theirs: AppliedChecksum): void {
   const ours = turn.raft.checksums.find(({ index }) => index === theirs.index)
   if (ours === undefined || ours.checksum === theirs.checksum) return
   turn.effects.push({ do: 'diverged', index: theirs.index, expected: theirs.checksum, actual: ours.checksum })

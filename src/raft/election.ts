@@ -10,13 +10,13 @@ import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { entriesBetween, entryBytes, isUpToDate, lastIndex, lastTerm } from './log.ts'
 import { isSameMember, isVoter, type Member, tally } from './membership.ts'
-import { followMembership } from './membership-history.ts'
+import { reconcileFollowers } from './membership-history.ts'
 import type { PreVote, PreVoteReply, Vote, VoteReply } from './messages.ts'
 import { appendAsLeader, broadcastAppends } from './replication.ts'
 import { becomeFollower, hearsLeader, resetElectionTimer } from './role.ts'
 import { membershipOf, type Raft } from './state.ts'
 import { entryTypes } from './storage.ts'
-import { send, sendAfterTerm, type Turn } from './turn.ts'
+import { type StepContext, send, sendAfterTerm } from './turn.ts'
 
 const nothing = Buffer.alloc(0)
 
@@ -34,7 +34,7 @@ export function mayCampaign(raft: Raft): boolean {
 }
 
 /** Starts a pre-vote, which tests whether this member could win an election. */
-export function preCampaign(turn: Turn): void {
+export function preCampaign(turn: StepContext): void {
   const { raft } = turn
   resetElectionTimer(raft)
   // After the timeout the leader is unknown. This also applies to members that may not campaign.
@@ -49,7 +49,7 @@ export function preCampaign(turn: Turn): void {
   countPreVotes(turn)
 }
 
-export function onPreVote(turn: Turn, message: PreVote): void {
+export function onPreVote(turn: StepContext, message: PreVote): void {
   const { raft } = turn
   if (hearsLeader(raft)) return
   const isGranted = message.term > raft.term && isUpToDate(raft.log, message.lastIndex, message.lastTerm)
@@ -57,14 +57,14 @@ export function onPreVote(turn: Turn, message: PreVote): void {
   sendAfterTerm(turn, { type: 'preVoteReply', from: raft.self, to: message.from, term, isGranted })
 }
 
-export function onPreVoteReply(turn: Turn, { from, term, isGranted }: PreVoteReply): void {
+export function onPreVoteReply(turn: StepContext, { from, term, isGranted }: PreVoteReply): void {
   const { raft } = turn
   if (raft.role !== 'preCandidate' || term !== raft.term + (isGranted ? 1 : 0)) return
   raft.votes.set(from.nodeId, isGranted)
   countPreVotes(turn)
 }
 
-function countPreVotes(turn: Turn): void {
+function countPreVotes(turn: StepContext): void {
   const outcome = tally(membershipOf(turn.raft), turn.raft.votes)
   if (outcome === 'won' && !waitsForAll(turn.raft)) campaign(turn, false)
   if (outcome === 'lost') becomeFollower(turn, turn.raft.term, null)
@@ -78,7 +78,7 @@ function waitsForAll(raft: Raft): boolean {
  * Raises the term and requests votes. The requests are sent, and the member's own vote counts, only once that vote is
  * durable.
  */
-export function campaign(turn: Turn, isTransfer: boolean): void {
+export function campaign(turn: StepContext, isTransfer: boolean): void {
   const { raft } = turn
   invariant(mayCampaign(raft), 'only a voter campaigns')
   becomeFollower(turn, (raft.term + 1) as Term, null)
@@ -91,7 +91,7 @@ export function campaign(turn: Turn, isTransfer: boolean): void {
     sendAfterTerm(turn, { type: 'vote', from: self, to, term, ...position, isTransfer })
 }
 
-export function onVote(turn: Turn, message: Vote): void {
+export function onVote(turn: StepContext, message: Vote): void {
   const { raft } = turn
   if (message.term > raft.term) {
     if (hearsLeader(raft) && !message.isTransfer) return
@@ -122,21 +122,21 @@ function voteFor(raft: Raft, { nodeId, diskId }: Member): void {
   raft.votedDisk = diskId
 }
 
-export function onVoteReply(turn: Turn, { from, isGranted }: VoteReply): void {
+export function onVoteReply(turn: StepContext, { from, isGranted }: VoteReply): void {
   if (turn.raft.role !== 'candidate') return
   turn.raft.votes.set(from.nodeId, isGranted)
   countVotes(turn)
 }
 
 /** Called when writes become durable. A candidate counts its own vote only once that vote is durable. */
-export function countOwnVote(turn: Turn): void {
+export function countOwnVote(turn: StepContext): void {
   const { raft } = turn
   if (raft.role !== 'candidate' || raft.writes.durable < raft.writes.hardStateWrite) return
   raft.votes.set(raft.self.nodeId, true)
   countVotes(turn)
 }
 
-function countVotes(turn: Turn): void {
+function countVotes(turn: StepContext): void {
   const outcome = tally(membershipOf(turn.raft), turn.raft.votes)
   if (outcome === 'won') becomeLeader(turn)
   if (outcome === 'lost') becomeFollower(turn, turn.raft.term, null)
@@ -146,7 +146,7 @@ function countVotes(turn: Turn): void {
  * The new leader appends a no-op, whose commit also commits the older entries. A leader can advance the commit index
  * only through an entry of its own term.
  */
-function becomeLeader(turn: Turn): void {
+function becomeLeader(turn: StepContext): void {
   const { raft } = turn
   const { leading, log } = raft
   invariant(raft.role === 'candidate', 'only a candidate comes to lead')
@@ -157,7 +157,7 @@ function becomeLeader(turn: Turn): void {
   raft.expected = null
   raft.electionElapsed = 0
   leading.roundConfirmed = leading.round
-  followMembership(raft)
+  reconcileFollowers(raft)
   for (const entry of entriesBetween(log, raft.commit, lastIndex(log))) leading.uncommittedBytes += entryBytes(entry)
   appendAsLeader(turn, entryTypes.noop, nothing)
   broadcastAppends(turn)

@@ -11,7 +11,7 @@ import type { Append, Heartbeat, SnapshotChunk, TimeoutNow } from './messages.ts
 import { becomeFollower, resetElectionTimer } from './role.ts'
 import type { Raft } from './state.ts'
 import { entryTypes, type RaftEntry } from './storage.ts'
-import { appendEntry, sendAfterLog, sendAfterTerm, type Turn, truncateLog } from './turn.ts'
+import { appendEntry, type StepContext, sendAfterLog, sendAfterTerm, truncateLog } from './turn.ts'
 
 /**
  * Accepts the sender of a leader's message as the current leader. Returns false for a stale leader, which is sent the
@@ -21,7 +21,7 @@ import { appendEntry, sendAfterLog, sendAfterTerm, type Turn, truncateLog } from
  * The sender need not be in the local membership: a new learner knows no members, and a lagging log lacks the newest
  * ones.
  */
-export function followsLeader(turn: Turn, message: Append | Heartbeat | SnapshotChunk | TimeoutNow): boolean {
+export function acceptLeader(turn: StepContext, message: Append | Heartbeat | SnapshotChunk | TimeoutNow): boolean {
   const { raft } = turn
   const { from, term } = message
   if (term < raft.term) {
@@ -35,7 +35,7 @@ export function followsLeader(turn: Turn, message: Append | Heartbeat | Snapshot
   return true
 }
 
-export function onAppend(turn: Turn, message: Append) {
+export function onAppend(turn: StepContext, message: Append) {
   const { raft } = turn
   const { previousIndex, previousTerm, entries } = message
   const last = (previousIndex + entries.length) as LogIndex
@@ -53,7 +53,7 @@ export function onAppend(turn: Turn, message: Append) {
  * Appends entries, the first of which is not in the log. Any local entries from its index on conflict with the
  * leader's, and are truncated.
  */
-function takeEntries(turn: Turn, entries: readonly RaftEntry[]): void {
+function takeEntries(turn: StepContext, entries: readonly RaftEntry[]): void {
   const { raft } = turn
   const from = entries[0]!.index
   if (from <= lastIndex(raft.log)) {
@@ -68,7 +68,7 @@ function takeEntries(turn: Turn, entries: readonly RaftEntry[]): void {
 }
 
 /** Reports local proposals at or after `from` as dropped, because their entries will not be applied here. */
-export function dropProposals(turn: Turn, from: LogIndex): void {
+export function dropProposals(turn: StepContext, from: LogIndex): void {
   for (const [index, token] of turn.raft.proposals) {
     if (index < from) continue
     turn.raft.proposals.delete(index)
@@ -81,18 +81,18 @@ export function advanceTo(raft: Raft, commit: LogIndex): void {
 }
 
 /** Acknowledges that this log matches the leader's up to `index`. The ack is sent once those entries are durable. */
-export function acknowledge(turn: Turn, { from: to, term }: Append | SnapshotChunk, index: LogIndex): void {
+export function acknowledge(turn: StepContext, { from: to, term }: Append | SnapshotChunk, index: LogIndex): void {
   sendAfterLog(turn, { type: 'appendAck', from: turn.raft.self, to, term, index })
 }
 
-function reject(turn: Turn, { from: to, term, previousIndex, previousTerm }: Append): void {
+function reject(turn: StepContext, { from: to, term, previousIndex, previousTerm }: Append): void {
   const { raft } = turn
   const hintIndex = lastPossibleMatch(raft.log, previousIndex, previousTerm)
   const hintTerm = termAt(raft.log, hintIndex)!
   sendAfterTerm(turn, { type: 'appendReject', from: raft.self, to, term, previousIndex, hintIndex, hintTerm })
 }
 
-export function onHeartbeat(turn: Turn, { from: to, term, commit, round, applied }: Heartbeat): void {
+export function onHeartbeat(turn: StepContext, { from: to, term, commit, round, applied }: Heartbeat): void {
   const { raft } = turn
   if (commit <= lastIndex(raft.log)) advanceTo(raft, commit)
   if (applied !== null) onLeadersChecksum(turn, applied)

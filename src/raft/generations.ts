@@ -20,7 +20,7 @@ import type { Message } from './messages.ts'
 import { becomeFollower } from './role.ts'
 import type { Raft } from './state.ts'
 import { entryTypes } from './storage.ts'
-import { appendEntry, saveSnapshot, type Turn } from './turn.ts'
+import { appendEntry, type StepContext, saveSnapshot } from './turn.ts'
 
 /**
  * More than the number of elections that any group will hold. Kafka's DescribeQuorum reports the term as an int32,
@@ -36,7 +36,7 @@ const firstTermAfter = (term: number) => ((generationOf(term) + 1) * termsPerGen
  * The command is appended before the membership. A crash may preserve only the first of the two entries, and the group
  * must not continue without the command.
  */
-export function onTakeOver(turn: Turn, { command, membership }: Extract<RaftEvent, { type: 'takeOver' }>): void {
+export function onTakeOver(turn: StepContext, { command, membership }: Extract<RaftEvent, { type: 'takeOver' }>): void {
   const { raft } = turn
   invariant(isVoter(membership, raft.self), 'a member that takes over is a voter')
   becomeFollower(turn, firstTermAfter(raft.term), null)
@@ -51,14 +51,14 @@ export function onTakeOver(turn: Turn, { command, membership }: Extract<RaftEven
  * For the next `ticks` ticks, this member campaigns only if every voter grants its pre-vote. The newest backup
  * therefore wins if all members start within that time.
  */
-export function onRestored(turn: Turn, ticks: number): void {
+export function onRestored(turn: StepContext, ticks: number): void {
   const { raft } = turn
   becomeFollower(turn, Math.max(raft.term, firstTermAfter(lastTerm(raft.log))) as Term, null)
   raft.unanimousTicks = ticks
 }
 
 /** Discards the log and the membership, but keeps the term and the vote. `data` is the state before the first entry. */
-export function onForget(turn: Turn, data: Buffer): void {
+export function onForget(turn: StepContext, data: Buffer): void {
   const { raft } = turn
   const [index, term] = [0 as LogIndex, 0 as Term]
   becomeFollower(turn, raft.term, null)

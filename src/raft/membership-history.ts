@@ -11,7 +11,7 @@ import { membershipOf, type Raft } from './state.ts'
 /** Records the membership in the entry at `index`, which takes effect at once. */
 export function noteMembership(raft: Raft, index: LogIndex, membership: Membership): void {
   raft.memberships.push({ index, membership })
-  if (raft.role === 'leader') followMembership(raft)
+  if (raft.role === 'leader') reconcileFollowers(raft)
 }
 
 /**
@@ -42,7 +42,7 @@ export function compactMemberships(raft: Raft, index: LogIndex): void {
  * Makes the leader track the progress of exactly the other members. A node with a different disk id is a different
  * member, and starts with no known progress.
  */
-export function followMembership(raft: Raft): void {
+export function reconcileFollowers(raft: Raft): void {
   const { followers } = raft.leading
   const others = membershipOf(raft).filter(seat => !isSameMember(seat, raft.self))
   for (const [nodeId, { member }] of followers) {

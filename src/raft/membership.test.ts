@@ -4,17 +4,17 @@ import type { DiskId, NodeId } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
 import {
-  changed,
+  applyMembershipChange,
   decodeMembership,
   encodeMembership,
   isOrdered,
   isVoter,
   type Member,
   type Membership,
+  type MemberWithRole,
   majorityOf,
+  membershipEntryOf,
   reachedByMajority,
-  type Seat,
-  seatOf,
   tally,
 } from './membership.ts'
 
@@ -27,7 +27,9 @@ const aMembership: fc.Arbitrary<Membership> = fc
     selector: ([{ nodeId }]) => nodeId,
     maxLength: 7,
   })
-  .map(seats => seats.map(([member, role]): Seat => ({ ...member, role })).sort((a, b) => a.nodeId - b.nodeId))
+  .map(seats =>
+    seats.map(([member, role]): MemberWithRole => ({ ...member, role })).sort((a, b) => a.nodeId - b.nodeId),
+  )
 const aChange = fc.record({
   kind: fc.constantFrom('addLearner' as const, 'promote' as const, 'remove' as const),
   member: aMember,
@@ -36,7 +38,7 @@ const aChange = fc.record({
 const votersIn = (membership: Membership) => membership.filter(({ role }) => role === 'voter')
 
 /** All sets of voters that are a majority. */
-function majorities(membership: Membership): Seat[][] {
+function majorities(membership: Membership): MemberWithRole[][] {
   const voters = votersIn(membership)
   const sets = Array.from({ length: 2 ** voters.length }, (_, bits) => voters.filter((_seat, i) => bits & (1 << i)))
   return sets.filter(set => set.length >= majorityOf(membership))
@@ -46,7 +48,7 @@ describe('a change of members', () => {
   it('leaves any majority before it and any after it a voter in common', () => {
     fc.assert(
       fc.property(aMembership, aChange, (before, change) => {
-        const after = changed(before, change)
+        const after = applyMembershipChange(before, change)
         if (after === null || votersIn(before).length === 0) return
         for (const old of majorities(before)) {
           for (const young of majorities(after)) {
@@ -63,12 +65,12 @@ describe('a change of members', () => {
       fc.property(aMembership, fc.array(aChange, { maxLength: 20 }), (start, changes) => {
         let membership = start
         for (const change of changes) {
-          const next = changed(membership, change)
+          const next = applyMembershipChange(membership, change)
           if (next === null) continue
           assert.ok(isOrdered(next))
           assert.ok(votersIn(membership).length === 0 || votersIn(next).length > 0)
           assert.equal(
-            seatOf(next, change.member)?.role ?? 'none',
+            membershipEntryOf(next, change.member)?.role ?? 'none',
             { addLearner: 'learner', promote: 'voter', remove: 'none' }[change.kind],
           )
           membership = next
@@ -87,10 +89,17 @@ describe('a change of members', () => {
       { ...old, role: 'voter' },
     ]
     assert.equal(isVoter(membership, young), false)
-    assert.equal(changed(membership, { kind: 'remove', member: young }), null)
-    assert.equal(changed(membership, { kind: 'addLearner', member: young }), null, 'not beside the old one')
-    const without = changed(membership, { kind: 'remove', member: old })!
-    assert.equal(seatOf(changed(without, { kind: 'addLearner', member: young })!, young)?.role, 'learner')
+    assert.equal(applyMembershipChange(membership, { kind: 'remove', member: young }), null)
+    assert.equal(
+      applyMembershipChange(membership, { kind: 'addLearner', member: young }),
+      null,
+      'not beside the old one',
+    )
+    const without = applyMembershipChange(membership, { kind: 'remove', member: old })!
+    assert.equal(
+      membershipEntryOf(applyMembershipChange(without, { kind: 'addLearner', member: young })!, young)?.role,
+      'learner',
+    )
   })
 })
 

@@ -20,12 +20,12 @@ export interface Member {
  * A member and its role. A learner receives the log but does not count towards any majority. It can become a voter once
  * it has caught up.
  */
-export interface Seat extends Member {
+export interface MemberWithRole extends Member {
   readonly role: 'voter' | 'learner'
 }
 
 /** Sorted by node id, with each node at most once. */
-export type Membership = readonly Seat[]
+export type Membership = readonly MemberWithRole[]
 
 export type MembershipChange =
   | { readonly kind: 'addLearner'; readonly member: Member }
@@ -38,12 +38,12 @@ export function isSameMember(a: Member, b: Member): boolean {
 }
 
 /** Returns the member's entry in the membership, or null if none has both its node id and its disk id. */
-export function seatOf(membership: Membership, member: Member): Seat | null {
+export function membershipEntryOf(membership: Membership, member: Member): MemberWithRole | null {
   return membership.find(seat => isSameMember(seat, member)) ?? null
 }
 
 export function isVoter(membership: Membership, member: Member): boolean {
-  return seatOf(membership, member)?.role === 'voter'
+  return membershipEntryOf(membership, member)?.role === 'voter'
 }
 
 /** The number of voters that form a majority. */
@@ -57,7 +57,7 @@ export function majorityOf(membership: Membership): number {
  * The highest value that a majority of the voters has reached, or 0 if there are no voters. Gives the commit index from
  * the voters' match indexes, and the confirmed heartbeat round from the rounds that they acknowledged.
  */
-export function reachedByMajority(membership: Membership, reachedBy: (voter: Seat) => number): number {
+export function reachedByMajority(membership: Membership, reachedBy: (voter: MemberWithRole) => number): number {
   const reached: number[] = []
   for (const seat of membership) if (seat.role === 'voter') reached.push(reachedBy(seat))
   if (reached.length === 0) return 0
@@ -81,12 +81,12 @@ export function tally(membership: Membership, votes: ReadonlyMap<NodeId, boolean
 }
 
 /** Returns the membership after a change, or null if the change is invalid. */
-export function changed(membership: Membership, { kind, member }: MembershipChange): Membership | null {
-  const seat = seatOf(membership, member)
+export function applyMembershipChange(membership: Membership, { kind, member }: MembershipChange): Membership | null {
+  const seat = membershipEntryOf(membership, member)
   switch (kind) {
     case 'addLearner': {
       if (membership.some(other => other.nodeId === member.nodeId)) return null
-      const learner: Seat = { nodeId: member.nodeId, diskId: member.diskId, role: 'learner' }
+      const learner: MemberWithRole = { nodeId: member.nodeId, diskId: member.diskId, role: 'learner' }
       return [...membership, learner].sort((a, b) => a.nodeId - b.nodeId)
     }
     case 'promote':
@@ -119,7 +119,7 @@ export function encodeMembership(membership: Membership): Buffer {
 /** Throws `ProtocolError` for malformed input. */
 export function decodeMembership(body: Buffer): Membership {
   const { seats } = decodeRecord(membershipTable, body)
-  const membership = seats.map(({ nodeId, diskId, role }): Seat => {
+  const membership = seats.map(({ nodeId, diskId, role }): MemberWithRole => {
     if (role !== 0 && role !== 1) throw new ProtocolError('a member is a learner or a voter')
     return { nodeId: nodeId as NodeId, diskId: diskId as DiskId, role: role === 1 ? 'voter' : 'learner' }
   })

@@ -6,7 +6,7 @@ import { decodeMembership, isOrdered, type Member, type Membership } from './mem
 import type { Append, Message, SnapshotChunk } from './messages.ts'
 import { entryTypes, type RaftEntry } from './storage.ts'
 
-export function isSound(message: Message): boolean {
+export function isValidMessage(message: Message): boolean {
   if (!isCount(message.term) || !isMember(message.from) || !isMember(message.to)) return false
   switch (message.type) {
     case 'preVote':

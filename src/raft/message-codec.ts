@@ -18,7 +18,7 @@ import {
   uint32,
   uuid,
 } from '../wire/messages/schema.ts'
-import type { Seat } from './membership.ts'
+import type { MemberWithRole } from './membership.ts'
 import type { Message } from './messages.ts'
 import type { RaftEntry } from './storage.ts'
 
@@ -99,8 +99,8 @@ const kinds: Kinds<Message> = {
   timeoutNow: kind(27, message({ ...named('TimeoutNow'), body: envelope })),
 }
 
-const toRow = ({ nodeId, diskId, role }: Seat) => ({ nodeId, diskId, isVoter: role === 'voter' })
-const toSeat = ({ isVoter, ...seat }: ReturnType<typeof toRow>): Seat => ({
+const toRow = ({ nodeId, diskId, role }: MemberWithRole) => ({ nodeId, diskId, isVoter: role === 'voter' })
+const toSeat = ({ isVoter, ...seat }: ReturnType<typeof toRow>): MemberWithRole => ({
   ...seat,
   role: isVoter ? 'voter' : 'learner',
 })

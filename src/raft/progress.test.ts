@@ -9,7 +9,7 @@ import {
   becomeSnapshot,
   disconnected,
   freshProgress,
-  heartbeatAnswered,
+  heartbeatAcknowledged,
   isPaused,
   type Progress,
   rejected,
@@ -65,7 +65,7 @@ function perform(progress: Progress, act: Act): void {
       rejected(progress, index(act.previous), index(Math.min(act.previous, act.agreed)), act.round)
       return
     case 'heartbeat':
-      heartbeatAnswered(progress, progress.round + 1)
+      heartbeatAcknowledged(progress, progress.round + 1)
       return
     case 'disconnect':
       disconnected(progress)
@@ -99,7 +99,7 @@ describe('what a leader knows of a follower', () => {
     assert.deepEqual([progress.next, isPaused(progress, settings)], [4, false])
     appendSent(progress, index(5), 2, 40)
     assert.equal(rejected(progress, index(8), index(3), 1), false, 'of an older probe')
-    heartbeatAnswered(progress, 1)
+    heartbeatAcknowledged(progress, 1)
     assert.equal(isPaused(progress, settings), false)
     assert.equal(acknowledged(progress, index(5)), true)
     assert.deepEqual([progress.state, progress.match, progress.next], ['replicate', 5, 6])
@@ -136,7 +136,7 @@ describe('what a leader knows of a follower', () => {
     appendSent(progress, index(9), 4, 20)
     assert.equal(rejected(progress, index(7), index(4), 1), false)
     assert.equal(progress.state, 'replicate')
-    heartbeatAnswered(progress, 2)
+    heartbeatAcknowledged(progress, 2)
     assert.equal(rejected(progress, index(7), index(4), 3), true)
   })
 

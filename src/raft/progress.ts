@@ -184,7 +184,7 @@ export function rejected(progress: Progress, previous: LogIndex, agreed: LogInde
 }
 
 /** Records a heartbeat ack. The follower is reachable, so the last probe, which may have been lost, can be resent. */
-export function heartbeatAnswered(progress: Progress, round: number): void {
+export function heartbeatAcknowledged(progress: Progress, round: number): void {
   if (round > progress.round) progress.round = round
   progress.isProbeSent = false
 }

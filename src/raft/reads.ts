@@ -9,9 +9,9 @@ import type { RaftSettings, Token } from './events.ts'
 import { lastIndex, termAt } from './log.ts'
 import { isVoter, reachedByMajority } from './membership.ts'
 import { membershipOf, type Raft } from './state.ts'
-import { refuseRead, send, type Turn } from './turn.ts'
+import { refuseRead, type StepContext, send } from './turn.ts'
 
-export function onRead(turn: Turn, token: Token) {
+export function onRead(turn: StepContext, token: Token) {
   const { leading, role, settings } = turn.raft
   if (role !== 'leader') return refuseRead(turn, token, 'notLeader')
   if (leading.reads.length >= settings.waitingReadsMax) return refuseRead(turn, token, 'overloaded')
@@ -24,7 +24,7 @@ export function onRead(turn: Turn, token: Token) {
  * already in flight does not count, because it began before the read. All reads that arrive meanwhile share the next
  * round.
  */
-export function admitReads(turn: Turn): void {
+export function admitReads(turn: StepContext): void {
   const { raft } = turn
   const { leading } = raft
   if (!hasCommittedInTerm(raft)) return
@@ -47,7 +47,7 @@ export function hasCommittedInTerm(raft: Raft): boolean {
   return termAt(raft.log, raft.commit) === raft.term
 }
 
-export function startRound(turn: Turn): void {
+export function startRound(turn: StepContext): void {
   const { raft } = turn
   const { leading, self, term } = raft
   leading.round++
@@ -74,7 +74,7 @@ function learnerRounds({ sparesLearners, electionTicks, heartbeatTicks }: RaftSe
 /**
  * Releases the reads whose round a quorum has acknowledged, and starts a new round for reads that arrived meanwhile.
  */
-export function confirmRounds(turn: Turn): void {
+export function confirmRounds(turn: StepContext): void {
   const { raft } = turn
   const { leading, self } = raft
   const confirmed = reachedByMajority(membershipOf(raft), ({ nodeId }) =>

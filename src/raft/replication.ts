@@ -6,7 +6,7 @@ import type { LogIndex } from '../base/ids.ts'
 import type { Token } from './events.ts'
 import { entriesBetween, entriesFrom, entryBytes, lastIndex, lastPossibleMatch, termAt } from './log.ts'
 import {
-  changed,
+  applyMembershipChange,
   encodeMembership,
   isVoter,
   type Membership,
@@ -15,16 +15,16 @@ import {
 } from './membership.ts'
 import { noteMembership } from './membership-history.ts'
 import type { AppendAck, AppendReject, HeartbeatAck } from './messages.ts'
-import { acknowledged, appendSent, heartbeatAnswered, isPaused, type Progress, rejected } from './progress.ts'
+import { acknowledged, appendSent, heartbeatAcknowledged, isPaused, type Progress, rejected } from './progress.ts'
 import { admitReads, confirmRounds, hasCommittedInTerm } from './reads.ts'
 import { becomeFollower } from './role.ts'
 import { resendChunk, startTransfer } from './snapshot-sender.ts'
 import { membershipOf, type Raft } from './state.ts'
 import { entryTypes, type RaftEntry } from './storage.ts'
 import { handOver } from './transfer.ts'
-import { appendEntry, refuse, send, type Turn } from './turn.ts'
+import { appendEntry, refuse, type StepContext, send } from './turn.ts'
 
-export function onPropose(turn: Turn, token: Token, data: Buffer) {
+export function onPropose(turn: StepContext, token: Token, data: Buffer) {
   const { raft } = turn
   const { leading, settings } = raft
   if (raft.role !== 'leader') return refuse(turn, token, 'notLeader')
@@ -38,13 +38,13 @@ export function onPropose(turn: Turn, token: Token, data: Buffer) {
  * Allows one membership change at a time, and only once the leader has committed an entry of its term. Any two deciding
  * majorities then share a voter.
  */
-export function onChangeMembership(turn: Turn, token: Token, change: MembershipChange) {
+export function onChangeMembership(turn: StepContext, token: Token, change: MembershipChange) {
   const { raft } = turn
   if (raft.role !== 'leader') return refuse(turn, token, 'notLeader')
   if (raft.leading.transfer !== null) return refuse(turn, token, 'transferring')
   if (!hasCommittedInTerm(raft)) return refuse(turn, token, 'notReady')
   if (raft.memberships.at(-1)!.index > raft.commit) return refuse(turn, token, 'changePending')
-  const membership = changed(membershipOf(raft), change)
+  const membership = applyMembershipChange(membershipOf(raft), change)
   if (membership === null) return refuse(turn, token, 'impossible')
   if (change.kind === 'promote' && !isCaughtUp(raft, change)) return refuse(turn, token, 'notCaughtUp')
   noteMembership(raft, (lastIndex(raft.log) + 1) as LogIndex, membership)
@@ -61,12 +61,12 @@ function isCaughtUp(raft: Raft, { member }: MembershipChange): boolean {
   return progress !== undefined && progress.match >= raft.commit
 }
 
-function accept(turn: Turn, token: Token, index: LogIndex): void {
+function accept(turn: StepContext, token: Token, index: LogIndex): void {
   turn.raft.proposals.set(index, token)
   turn.effects.push({ do: 'accepted', token, index, term: turn.raft.term })
 }
 
-export function appendAsLeader(turn: Turn, type: RaftEntry['type'], data: Buffer): LogIndex {
+export function appendAsLeader(turn: StepContext, type: RaftEntry['type'], data: Buffer): LogIndex {
   const { raft } = turn
   const entry: RaftEntry = { term: raft.term, index: (lastIndex(raft.log) + 1) as LogIndex, type, data }
   appendEntry(turn, entry)
@@ -74,12 +74,12 @@ export function appendAsLeader(turn: Turn, type: RaftEntry['type'], data: Buffer
   return entry.index
 }
 
-export function broadcastAppends(turn: Turn): void {
+export function broadcastAppends(turn: StepContext): void {
   for (const progress of turn.raft.leading.followers.values()) sendAppends(turn, progress)
 }
 
 /** Sends the entries that the follower lacks, as far as flow control allows. Returns whether anything was sent. */
-function sendAppends(turn: Turn, progress: Progress): boolean {
+function sendAppends(turn: StepContext, progress: Progress): boolean {
   const { log, settings } = turn.raft
   let isSent = false
   while (!isPaused(progress, settings) && progress.next <= lastIndex(log)) {
@@ -93,7 +93,7 @@ function sendAppends(turn: Turn, progress: Progress): boolean {
   return isSent
 }
 
-function sendAppend(turn: Turn, progress: Progress, entries: readonly RaftEntry[]): void {
+function sendAppend(turn: StepContext, progress: Progress, entries: readonly RaftEntry[]): void {
   const { raft } = turn
   const previousIndex = (progress.next - 1) as LogIndex
   const previousTerm = termAt(raft.log, previousIndex)!
@@ -109,13 +109,13 @@ function sendAppend(turn: Turn, progress: Progress, entries: readonly RaftEntry[
  * Sends pending entries, or else an empty append with the new commit index. A follower whose window is full learns the
  * commit index once the window opens.
  */
-function tellCommit(turn: Turn, progress: Progress): void {
+function tellCommit(turn: StepContext, progress: Progress): void {
   if (sendAppends(turn, progress) || isPaused(progress, turn.raft.settings)) return
   if (progress.toldCommit < turn.raft.commit) sendEmptyAppend(turn, progress)
 }
 
 /** Sends pending entries, or else an empty append that checks whether the follower has the earlier ones. */
-function sendOrAsk(turn: Turn, progress: Progress): void {
+function sendOrAsk(turn: StepContext, progress: Progress): void {
   if (!sendAppends(turn, progress)) sendEmptyAppend(turn, progress)
 }
 
@@ -123,7 +123,7 @@ function sendOrAsk(turn: Turn, progress: Progress): void {
  * An empty append carries the commit index and checks whether the follower has the entries sent so far. It does not
  * count towards the in-flight window.
  */
-function sendEmptyAppend(turn: Turn, progress: Progress): void {
+function sendEmptyAppend(turn: StepContext, progress: Progress): void {
   if (progress.state === 'snapshot' || (progress.state === 'probe' && progress.isProbeSent)) return
   // The window may be full of lost appends whose entries have been compacted since. No previous entry is left to check,
   // so send a snapshot.
@@ -131,7 +131,7 @@ function sendEmptyAppend(turn: Turn, progress: Progress): void {
   else sendAppend(turn, progress, [])
 }
 
-export function onAppendAck(turn: Turn, progress: Progress, { index }: AppendAck): void {
+export function onAppendAck(turn: StepContext, progress: Progress, { index }: AppendAck): void {
   const { raft } = turn
   if (index > lastIndex(raft.log)) return
   const isNews = acknowledged(progress, index)
@@ -141,7 +141,7 @@ export function onAppendAck(turn: Turn, progress: Progress, { index }: AppendAck
   if (isNews && raft.leading.transfer?.to === progress.member.nodeId) handOver(turn)
 }
 
-export function onAppendReject(turn: Turn, progress: Progress, message: AppendReject): void {
+export function onAppendReject(turn: StepContext, progress: Progress, message: AppendReject): void {
   const { log } = turn.raft
   const { previousIndex, hintIndex, hintTerm } = message
   if (previousIndex > lastIndex(log)) return
@@ -149,10 +149,10 @@ export function onAppendReject(turn: Turn, progress: Progress, message: AppendRe
   if (rejected(progress, previousIndex, agreed, turn.raft.leading.round)) sendOrAsk(turn, progress)
 }
 
-export function onHeartbeatAck(turn: Turn, progress: Progress, { round }: HeartbeatAck): void {
+export function onHeartbeatAck(turn: StepContext, progress: Progress, { round }: HeartbeatAck): void {
   const { raft } = turn
   if (round > raft.leading.round) return
-  heartbeatAnswered(progress, round)
+  heartbeatAcknowledged(progress, round)
   if (progress.state === 'snapshot') resendChunk(turn, progress, round)
   else if (progress.match < lastIndex(raft.log)) sendOrAsk(turn, progress)
   confirmRounds(turn)
@@ -166,7 +166,7 @@ export function onHeartbeatAck(turn: Turn, progress: Progress, { round }: Heartb
  * still be overwritten by a leader that lacks it. It is committed together with the first later entry of the current
  * term.
  */
-export function advanceCommit(turn: Turn): boolean {
+export function advanceCommit(turn: StepContext): boolean {
   const { raft } = turn
   if (raft.role !== 'leader') return false
   const reached = reachedByMajority(membershipOf(raft), ({ nodeId }) => durableAt(raft, nodeId)) as LogIndex
@@ -187,7 +187,7 @@ function durableAt(raft: Raft, nodeId: Membership[number]['nodeId']): number {
  * A leader that removes itself keeps leading, without counting itself, until the removal is committed. Then it steps
  * down.
  */
-function stepDownWhenRemoved(turn: Turn): void {
+function stepDownWhenRemoved(turn: StepContext): void {
   const { raft } = turn
   if (isVoter(membershipOf(raft), raft.self) || raft.memberships.at(-1)!.index > raft.commit) return
   becomeFollower(turn, raft.term, null)

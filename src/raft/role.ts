@@ -3,10 +3,10 @@ import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Member } from './membership.ts'
 import type { Raft } from './state.ts'
-import { refuseRead, type Turn } from './turn.ts'
+import { refuseRead, type StepContext } from './turn.ts'
 
 /** Becomes a follower in `term`. `leader` is null if it is not known yet. A newer term clears the vote. */
-export function becomeFollower(turn: Turn, term: Term, leader: Member | null): void {
+export function becomeFollower(turn: StepContext, term: Term, leader: Member | null): void {
   const { raft } = turn
   invariant(term >= raft.term, 'a term never goes back')
   if (term > raft.term) {
@@ -26,7 +26,7 @@ export function becomeFollower(turn: Turn, term: Term, leader: Member | null): v
  * Refuses the pending reads and clears the leader's state. Accepted proposals keep waiting, because they may still be
  * committed.
  */
-function stopLeading(turn: Turn): void {
+function stopLeading(turn: StepContext): void {
   const { raft } = turn
   const { leading } = raft
   resetElectionTimer(raft)

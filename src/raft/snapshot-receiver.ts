@@ -11,9 +11,9 @@ import { compact, hasEntry, replace, termAt } from './log.ts'
 import { compactMemberships, membershipAfter, restartMemberships } from './membership-history.ts'
 import type { SnapshotChunk } from './messages.ts'
 import type { IncomingSnapshot, Raft } from './state.ts'
-import { saveSnapshot, sendAfterTerm, type Turn } from './turn.ts'
+import { type StepContext, saveSnapshot, sendAfterTerm } from './turn.ts'
 
-export function onSnapshotChunk(turn: Turn, chunk: SnapshotChunk) {
+export function onSnapshotChunk(turn: StepContext, chunk: SnapshotChunk) {
   const { raft } = turn
   // If the log already has the snapshot's last entry, the snapshot is not needed and the later entries are kept.
   if (hasEntry(raft.log, chunk.index, chunk.indexTerm)) advanceTo(raft, chunk.index)
@@ -56,7 +56,7 @@ function isSameSnapshot(incoming: IncomingSnapshot, chunk: SnapshotChunk): boole
   )
 }
 
-function acknowledgeChunk(turn: Turn, { from: to, term, index }: SnapshotChunk, position: number): void {
+function acknowledgeChunk(turn: StepContext, { from: to, term, index }: SnapshotChunk, position: number): void {
   sendAfterTerm(turn, { type: 'snapshotAck', from: turn.raft.self, to, term, index, position })
 }
 
@@ -67,7 +67,7 @@ function chunkless({ index, indexTerm: term, membership, checksum }: SnapshotChu
 /**
  * Replaces the log and the membership with the snapshot's. The state machine is restored once the snapshot is durable.
  */
-function install(turn: Turn, snapshot: Snapshot): void {
+function install(turn: StepContext, snapshot: Snapshot): void {
   const { raft } = turn
   invariant(snapshot.index > raft.commit, 'a snapshot is installed only to go forward')
   replace(raft.log, snapshot.index, snapshot.term)
@@ -81,7 +81,7 @@ function install(turn: Turn, snapshot: Snapshot): void {
  * Saves a snapshot of the local state machine and compacts the log up to it. A few trailing entries are kept for
  * slightly lagging followers.
  */
-export function onSnapshotTaken(turn: Turn, index: LogIndex, data: Buffer): void {
+export function onSnapshotTaken(turn: StepContext, index: LogIndex, data: Buffer): void {
   const { raft } = turn
   if (index <= (raft.snapshot?.index ?? 0)) return
   invariant(index <= raft.handedOut, 'a snapshot is of what was handed out')

@@ -7,9 +7,9 @@ import { invariant } from '../base/invariant.ts'
 import type { SnapshotAck } from './messages.ts'
 import { becomeSnapshot, type Progress } from './progress.ts'
 import type { Raft } from './state.ts'
-import { send, type Turn } from './turn.ts'
+import { type StepContext, send } from './turn.ts'
 
-export function startTransfer(turn: Turn, progress: Progress): void {
+export function startTransfer(turn: StepContext, progress: Progress): void {
   const { raft } = turn
   invariant(raft.snapshot !== null, 'the log is compacted only behind a snapshot')
   becomeSnapshot(progress, raft.snapshot, raft.leading.round)
@@ -20,7 +20,7 @@ export function startTransfer(turn: Turn, progress: Progress): void {
  * Resends the chunk if the follower has acknowledged a later heartbeat round but not the chunk. Either the chunk or its
  * ack was lost.
  */
-export function resendChunk(turn: Turn, progress: Progress, answeredRound: number) {
+export function resendChunk(turn: StepContext, progress: Progress, answeredRound: number) {
   const transfer = progress.transfer!
   if (answeredRound <= transfer.sentInRound) return
   // The follower has received nothing yet, perhaps for a long time, so switch to the newest snapshot.
@@ -30,7 +30,7 @@ export function resendChunk(turn: Turn, progress: Progress, answeredRound: numbe
   sendChunk(turn.raft, turn, progress)
 }
 
-export function onSnapshotAck(turn: Turn, progress: Progress, { index, position }: SnapshotAck): void {
+export function onSnapshotAck(turn: StepContext, progress: Progress, { index, position }: SnapshotAck): void {
   const { transfer } = progress
   if (transfer === null || transfer.snapshot.index !== index || position > transfer.snapshot.data.length) return
   // A restarted follower has lost its chunks and asks for an earlier position. Accept that only after a resend.
@@ -42,7 +42,7 @@ export function onSnapshotAck(turn: Turn, progress: Progress, { index, position 
   sendChunk(turn.raft, turn, progress)
 }
 
-function sendChunk(raft: Raft, turn: Turn, { member: to, transfer }: Progress): void {
+function sendChunk(raft: Raft, turn: StepContext, { member: to, transfer }: Progress): void {
   const { snapshot, position } = transfer!
   const { index, term: indexTerm, membership, checksum } = snapshot
   const data = snapshot.data.subarray(position, position + raft.settings.snapshotChunkBytes)

@@ -61,7 +61,7 @@ export interface Raft {
   unanimousTicks: number
   /** For a pre-candidate or a candidate: the votes received so far. */
   readonly votes: Map<NodeId, boolean>
-  readonly leading: Leading
+  readonly leading: LeaderState
 
   /** Proposals accepted by this member whose entries have not been passed to the state machine yet. */
   readonly proposals: Map<LogIndex, Token>
@@ -89,7 +89,7 @@ export interface MembershipAt {
 }
 
 /** State that only a leader has. It is empty in the other roles. */
-export interface Leading {
+export interface LeaderState {
   /** Every other member, by node id. */
   readonly followers: Map<NodeId, Progress>
   heartbeatElapsed: number

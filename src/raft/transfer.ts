@@ -5,9 +5,9 @@
 import type { NodeId } from '../base/ids.ts'
 import { lastIndex } from './log.ts'
 import { membershipOf } from './state.ts'
-import { send, type Turn } from './turn.ts'
+import { type StepContext, send } from './turn.ts'
 
-export function onTransfer(turn: Turn, to: NodeId): void {
+export function onTransfer(turn: StepContext, to: NodeId): void {
   const { raft } = turn
   if (raft.role !== 'leader' || to === raft.self.nodeId) return
   if (!membershipOf(raft).some(seat => seat.nodeId === to && seat.role === 'voter')) return
@@ -16,7 +16,7 @@ export function onTransfer(turn: Turn, to: NodeId): void {
 }
 
 /** Sends `timeoutNow` to the transfer's target as soon as it has all entries. */
-export function handOver(turn: Turn): void {
+export function handOver(turn: StepContext): void {
   const { leading, log, self, term } = turn.raft
   if (leading.transfer === null) return
   const progress = leading.followers.get(leading.transfer.to)
@@ -24,7 +24,7 @@ export function handOver(turn: Turn): void {
   send(turn, { type: 'timeoutNow', from: self, to: progress.member, term })
 }
 
-export function tickTransfer(turn: Turn): void {
+export function tickTransfer(turn: StepContext): void {
   const { leading, settings } = turn.raft
   if (leading.transfer !== null && ++leading.transfer.elapsed >= settings.electionTicks) leading.transfer = null
 }

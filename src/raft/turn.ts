@@ -11,7 +11,7 @@ import type { Message } from './messages.ts'
 import type { Raft } from './state.ts'
 import type { RaftEntry } from './storage.ts'
 
-export interface Turn {
+export interface StepContext {
   readonly raft: Raft
   readonly effects: Effect[]
   readonly held: HeldSend[]
@@ -27,54 +27,54 @@ interface HeldSend {
   readonly promises: 'term' | 'log'
 }
 
-export function startTurn(raft: Raft): Turn {
+export function startStep(raft: Raft): StepContext {
   return { raft, effects: [], held: [], appended: [], truncateFrom: null, saving: null }
 }
 
 /** Sends a message that depends on no durable state. It goes out at once, in parallel with this step's write. */
-export function send(turn: Turn, message: Message): void {
+export function send(turn: StepContext, message: Message): void {
   turn.effects.push({ do: 'send', message, after: null })
 }
 
 /** Sends a message that reveals this member's term or vote. It goes out once the hard state is durable. */
-export function sendAfterTerm(turn: Turn, message: Message): void {
+export function sendAfterTerm(turn: StepContext, message: Message): void {
   hold(turn, message, 'term')
 }
 
 /** Sends a message that vouches for this member's log. It goes out once all writes so far are durable. */
-export function sendAfterLog(turn: Turn, message: Message): void {
+export function sendAfterLog(turn: StepContext, message: Message): void {
   hold(turn, message, 'log')
 }
 
-function hold(turn: Turn, message: Message, promises: HeldSend['promises']): void {
+function hold(turn: StepContext, message: Message, promises: HeldSend['promises']): void {
   const effect = { do: 'send' as const, message, after: null as Write | null }
   turn.effects.push(effect)
   turn.held.push({ effect, promises })
 }
 
-export function refuse(turn: Turn, token: Token, reason: RefusalReason): void {
+export function refuse(turn: StepContext, token: Token, reason: RefusalReason): void {
   turn.effects.push({ do: 'refused', token, reason, leader: turn.raft.leader })
 }
 
-export function refuseRead(turn: Turn, token: Token, reason: RefusalReason): void {
+export function refuseRead(turn: StepContext, token: Token, reason: RefusalReason): void {
   turn.effects.push({ do: 'readRefused', token, reason, leader: turn.raft.leader })
 }
 
 /** Appends an entry to the log in memory. It is written at the end of the step. */
-export function appendEntry(turn: Turn, entry: RaftEntry): void {
+export function appendEntry(turn: StepContext, entry: RaftEntry): void {
   append(turn.raft.log, entry)
   turn.appended.push(entry)
 }
 
 /** Truncates the log in memory. The write at the end of the step truncates it on disk. */
-export function truncateLog(turn: Turn, from: LogIndex): void {
+export function truncateLog(turn: StepContext, from: LogIndex): void {
   invariant(from > turn.raft.commit, 'what is committed is never cut off')
   invariant(turn.appended.length === 0, 'a step cuts before it appends')
   truncate(turn.raft.log, from)
   turn.truncateFrom = from
 }
 
-export function saveSnapshot(turn: Turn, snapshot: Snapshot, replacesLog: boolean): void {
+export function saveSnapshot(turn: StepContext, snapshot: Snapshot, replacesLog: boolean): void {
   invariant(turn.appended.length === 0 && turn.saving === null, 'a step saves a snapshot or appends, not both')
   turn.raft.snapshot = snapshot
   turn.saving = { snapshot, replacesLog }
@@ -83,7 +83,7 @@ export function saveSnapshot(turn: Turn, snapshot: Snapshot, replacesLog: boolea
 /**
  * Returns the step's effects: its write first, then the others in order, and last the entries that can be applied now.
  */
-export function finishTurn(turn: Turn): Effect[] {
+export function finishStep(turn: StepContext): Effect[] {
   const { raft, effects } = turn
   const write = takeWrite(turn)
   if (write !== null) effects.unshift(write)
@@ -97,7 +97,7 @@ export function finishTurn(turn: Turn): Effect[] {
  * Builds the step's write from the hard state, if it changed, and the step's entries or snapshot. Returns null if there
  * is nothing to write.
  */
-function takeWrite(turn: Turn): Effect | null {
+function takeWrite(turn: StepContext): Effect | null {
   const { raft, saving, appended, truncateFrom } = turn
   const { writes } = raft
   const isStateNew = raft.term !== writes.hardState.term || raft.votedFor !== writes.hardState.votedFor
@@ -143,7 +143,7 @@ function takeApplicable(raft: Raft): RaftEntry[] | null {
 }
 
 /** Records that all writes up to `write` are durable. A stale write number is ignored. */
-export function settleWrites(turn: Turn, write: Write): void {
+export function settleWrites(turn: StepContext, write: Write): void {
   const { raft } = turn
   invariant(write <= raft.writes.last, 'only a write that was given out can become durable')
   if (write <= raft.writes.durable) return

@@ -5,7 +5,7 @@
 import { type Acl, everyResource, everywhere, operations, patternTypes, permissions, textOfAcl } from './acl.ts'
 import { everyone, type Identity } from './principal.ts'
 
-export interface Question extends Identity {
+export interface AuthorizationRequest extends Identity {
   /** The client's address. */
   readonly host: string
   readonly operation: number
@@ -71,7 +71,7 @@ export class AclIndex {
     return true
   }
 
-  decide(question: Question): Verdict {
+  decide(question: AuthorizationRequest): Verdict {
     const found = this.deciding(question)
     if (typeof found === 'string') return found === 'silent' ? 'silent' : 'denied'
     return found.permission === permissions.DENY ? 'denied' : 'allowed'
@@ -81,7 +81,7 @@ export class AclIndex {
    * Returns a matching deny ACL, or else the first matching allow. `unmatched` means that the resource has ACLs, but
    * none matches.
    */
-  deciding(question: Question): Acl | 'unmatched' | 'silent' {
+  deciding(question: AuthorizationRequest): Acl | 'unmatched' | 'silent' {
     let found: Acl | 'unmatched' | 'silent' = 'silent'
     for (const rules of this.#rulesFor(question.resourceType, question.resourceName)) {
       for (const acl of rules) {
@@ -95,7 +95,7 @@ export class AclIndex {
   }
 
   /** Whether the ACLs allow the principal this operation on at least one resource of the type, existing or not. */
-  allowsAny({ operation, resourceType, ...client }: Omit<Question, 'resourceName'>): boolean {
+  allowsAny({ operation, resourceType, ...client }: Omit<AuthorizationRequest, 'resourceName'>): boolean {
     const concerned = [...this.#all.values()].filter(
       acl => acl.resourceType === resourceType && concerns(acl, client) && covers(acl, operation),
     )
@@ -135,7 +135,7 @@ export class AclIndex {
 
 const keyOf = (type: number, patternType: number, name: string) => `${type} ${patternType} ${name}`
 
-const concerns = (acl: Acl, { principal, alias, host }: Pick<Question, 'principal' | 'alias' | 'host'>) =>
+const concerns = (acl: Acl, { principal, alias, host }: Pick<AuthorizationRequest, 'principal' | 'alias' | 'host'>) =>
   (acl.principal === principal || acl.principal === alias || acl.principal === everyone) &&
   (acl.host === host || acl.host === everywhere)
 

@@ -11,7 +11,7 @@ export type SaslMechanism = 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'OAUTH
  * The origin of an authentication attempt. Failures are counted by address, and a cleartext password is accepted only
  * on a connection that cannot be eavesdropped on.
  */
-export interface LoginPlace {
+export interface ClientOrigin {
   readonly address: string
   /** True for a TLS or loopback connection. */
   readonly isPrivate: boolean
@@ -42,11 +42,11 @@ export interface Authenticator {
    * every client is `anonymous`.
    */
   readonly mechanisms: readonly SaslMechanism[] | null
-  begin(mechanism: SaslMechanism, place: LoginPlace): SaslExchange
+  begin(mechanism: SaslMechanism, place: ClientOrigin): SaslExchange
   /** For the text protocol's AUTH and for HTTP Basic authentication. Rejects like `SaslExchange.next`. */
-  byPassword(user: string, password: string, place: LoginPlace): Promise<Login>
+  byPassword(user: string, password: string, place: ClientOrigin): Promise<Login>
   /** For HTTP Bearer authentication. Rejects like `SaslExchange.next`. */
-  byToken(token: string, place: LoginPlace): Promise<Login>
+  byToken(token: string, place: ClientOrigin): Promise<Login>
   /**
    * Whether an earlier authentication is still valid. The connections of a deleted user are closed. Called when users
    * are deleted, and about once a second.
@@ -60,6 +60,6 @@ export class AuthenticationFailed extends Error {
 }
 
 /** The attempt was rejected without being checked. The credentials may be right, and the client should retry. */
-export class TooBusy extends AuthenticationFailed {
-  override readonly name = 'TooBusy'
+export class AuthenticationBusy extends AuthenticationFailed {
+  override readonly name = 'AuthenticationBusy'
 }

@@ -21,7 +21,7 @@ export interface JavaPattern {
  */
 export function translateJavaPattern(pattern: string): JavaPattern | null {
   try {
-    const translated = new Translator(pattern).translate()
+    const translated = new JavaRegexTranslator(pattern).translate()
     new RegExp(translated.source, 'v')
     return translated
   } catch (error) {
@@ -60,7 +60,7 @@ const posixClasses: ReadonlyMap<string, string> = new Map(
   }),
 )
 
-class Translator {
+class JavaRegexTranslator {
   #rest: string
   /** The inline flags in force, as letters. */
   #flags = ''

@@ -10,11 +10,11 @@
  * does not lock out other users. The order leaks nothing: it depends only on the names that were tried, not on which
  * users exist.
  */
-import { NewestMap } from '../base/newest-map.ts'
+import { BoundedMap } from '../base/newest-map.ts'
 import { type Clock, sleep, type Timer } from '../io/clock.ts'
-import { AuthenticationFailed, TooBusy } from './authentication.ts'
+import { AuthenticationBusy, AuthenticationFailed } from './authentication.ts'
 
-export interface LoginBrakesOptions {
+export interface AuthenticationThrottleOptions {
   readonly clock: Clock
   /** `connection.failed.authentication.delay.ms` */
   readonly failureDelayMs: number
@@ -53,7 +53,7 @@ const failureMsMax = 60_000
 /** After this many failures, a user's password is presumed to be under attack. */
 const oftenWrong = 5
 /** A shared instance, because capturing a stack trace costs more than the rest of a rejection. */
-const tooManyFailed = new TooBusy('Too many logins failed from this address; try again later')
+const tooManyFailed = new AuthenticationBusy('Too many logins failed from this address; try again later')
 
 export interface Attempt {
   readonly address: string
@@ -69,7 +69,7 @@ interface Waiting {
   readonly refuse: () => void
 }
 
-interface Line {
+interface AddressQueue {
   /** The monotonic time at which the address's failure delays have elapsed. */
   paidAtMs: number
   /** Whether an attempt from the queue is being checked. */
@@ -77,12 +77,12 @@ interface Line {
   timer: Timer | null
   /** Queued attempts, in arrival order. */
   readonly waiting: Waiting[]
-  readonly failures: NewestMap<string, { readonly count: number; readonly atMs: number }>
+  readonly failures: BoundedMap<string, { readonly count: number; readonly atMs: number }>
 }
 
 const nothing = () => {}
 
-export class LoginBrakes {
+export class AuthenticationThrottle {
   readonly #clock: Clock
   readonly #failureDelayMs: number
   /**
@@ -90,9 +90,9 @@ export class LoginBrakes {
    * checked.
    */
   readonly #turnMsMax: number
-  readonly #lines = new NewestMap<string, Line>(addressesMax)
+  readonly #lines = new BoundedMap<string, AddressQueue>(addressesMax)
 
-  constructor({ clock, failureDelayMs }: LoginBrakesOptions) {
+  constructor({ clock, failureDelayMs }: AuthenticationThrottleOptions) {
     this.#clock = clock
     this.#failureDelayMs = failureDelayMs
     this.#turnMsMax = Math.max(turnMsMax, failureDelayMs)
@@ -102,7 +102,7 @@ export class LoginBrakes {
    * Runs the check `login` when the attempt reaches the front of its address's queue. With `isAtOnce` the check runs
    * immediately, and only a failure is queued.
    *
-   * Rejects with `AuthenticationFailed` if the check fails, and with `TooBusy` if the attempt waits too long. `TooBusy`
+   * Rejects with `AuthenticationFailed` if the check fails, and with `AuthenticationBusy` if the attempt waits too long. `AuthenticationBusy`
    * never counts as a failure, even if `login` throws it.
    */
   async look<Result>({ address, user, isAtOnce }: Attempt, login: () => Promise<Result>): Promise<Result> {
@@ -143,7 +143,7 @@ export class LoginBrakes {
   }
 
   #isFailure(error: unknown): boolean {
-    return error instanceof AuthenticationFailed && !(error instanceof TooBusy) && this.#failureDelayMs > 0
+    return error instanceof AuthenticationFailed && !(error instanceof AuthenticationBusy) && this.#failureDelayMs > 0
   }
 
   async #delayFrom(beganMs: number): Promise<void> {
@@ -170,14 +170,14 @@ export class LoginBrakes {
   }
 
   /** Records a failure for a user name. */
-  #note(address: string, user: string): Line {
+  #note(address: string, user: string): AddressQueue {
     const nowMs = this.#clock.monotonicMs()
     const line = this.#lines.get(address) ?? {
       paidAtMs: nowMs,
       isTaken: false,
       timer: null,
       waiting: [],
-      failures: new NewestMap(namesMax),
+      failures: new BoundedMap(namesMax),
     }
     line.failures.set(user, { count: this.#failuresOf(line, user) + 1, atMs: nowMs })
     this.#lines.set(address, line)
@@ -212,13 +212,13 @@ export class LoginBrakes {
     return promise
   }
 
-  #leave(line: Line): void {
+  #leave(line: AddressQueue): void {
     line.isTaken = false
     this.#goOn(line)
   }
 
   /** Rejects attempts that have waited too long and starts the next one. If none can start yet, sets a timer. */
-  #goOn(line: Line): void {
+  #goOn(line: AddressQueue): void {
     line.timer?.cancel()
     line.timer = null
     const nowMs = this.#clock.monotonicMs()
@@ -243,13 +243,13 @@ export class LoginBrakes {
    * Rejects an attempt for the user name with the most failures. It picks the newest, so that the longest wait is not
    * wasted.
    */
-  #refuseWorst(line: Line): void {
+  #refuseWorst(line: AddressQueue): void {
     const failures = line.waiting.map(({ user }) => this.#failuresOf(line, user))
     const [worst] = line.waiting.splice(failures.lastIndexOf(Math.max(...failures)), 1)
     worst?.refuse()
   }
 
-  #failuresOf(line: Line, user: string): number {
+  #failuresOf(line: AddressQueue, user: string): number {
     const known = line.failures.get(user)
     return known === undefined || this.#clock.monotonicMs() - known.atMs > failureMsMax ? 0 : known.count
   }

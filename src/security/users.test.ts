@@ -3,7 +3,7 @@ import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import { describe, it, test } from 'node:test'
 import { collectGarbage } from '../base/testing/garbage.ts'
 import type { Clock } from '../io/clock.ts'
-import { AuthenticationFailed, type SaslExchange, TooBusy } from './authentication.ts'
+import { AuthenticationBusy, AuthenticationFailed, type SaslExchange } from './authentication.ts'
 import { credentialOf, type ScramMechanism, saltPassword } from './scram.ts'
 import { type Tokens, UserAuthenticator } from './users.ts'
 
@@ -184,7 +184,7 @@ test('who sends many passwords at once leaves room for those of others', async (
   const elsewhere = { ...place, address: '192.0.2.2' }
   assert.equal((await doors.byPassword('alice', 'secret', elsewhere)).principal, 'User:alice')
   const outcomes = await Promise.all(flood)
-  assert.equal(outcomes.filter(error => error instanceof TooBusy).length, 200)
+  assert.equal(outcomes.filter(error => error instanceof AuthenticationBusy).length, 200)
 })
 
 test('after a restart all connections of a user come in at once, and so do many users behind one gateway', async () => {
@@ -206,7 +206,7 @@ test('who finds too many before him has guessed nothing: those behind him do not
   const all = Array.from({ length: 150 }, (_, i) => doors.byPassword(`device ${i}`, 'secret', place))
   const refused = (await Promise.allSettled(all)).flatMap(one => (one.status === 'rejected' ? [one.reason] : []))
   assert.equal(refused.length, 50)
-  assert.ok(refused.every(error => error instanceof TooBusy))
+  assert.ok(refused.every(error => error instanceof AuthenticationBusy))
   await doors.byPassword('device 149', 'secret', place)
   assert.equal(clock.now, begunMs)
 })

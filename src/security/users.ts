@@ -3,20 +3,20 @@
  * password. Its salt is fake, but always the same.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
-import { NewestMap } from '../base/newest-map.ts'
+import { BoundedMap } from '../base/newest-map.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Random } from '../io/random.ts'
 import {
+  AuthenticationBusy,
   AuthenticationFailed,
   type Authenticator,
+  type ClientOrigin,
   type Login,
-  type LoginPlace,
   type SaslExchange,
   type SaslMechanism,
-  TooBusy,
 } from './authentication.ts'
 import { readBearer } from './bearer.ts'
-import { LoginBrakes } from './login-brakes.ts'
+import { AuthenticationThrottle } from './login-brakes.ts'
 import { readPlain, userInPlain, wrongPassword } from './plain.ts'
 import { principalOf, userOf } from './principal.ts'
 import {
@@ -77,19 +77,19 @@ const hashingPerGuesserMax = 20
 
 export class UserAuthenticator implements Authenticator {
   readonly #options: UserAuthenticatorOptions
-  readonly #brakes: LoginBrakes
+  readonly #brakes: AuthenticationThrottle
   /** The HMAC key for the cache of verified passwords, which holds only their HMACs. */
   readonly #memoryKey: Buffer
   /** Random bytes for the nonces of the next SCRAM exchanges. */
   #chance: Buffer = Buffer.alloc(0)
-  readonly #remembered = new NewestMap<string, { readonly known: UserCredentials; readonly mark: Buffer }>(
+  readonly #remembered = new BoundedMap<string, { readonly known: UserCredentials; readonly mark: Buffer }>(
     rememberedMax,
   )
   /**
    * Pairs of user and address that have authenticated before. These skip the queue that other clients' failures cause
    * at the same address.
    */
-  readonly #regulars = new NewestMap<string, true>(regularsMax)
+  readonly #regulars = new BoundedMap<string, true>(regularsMax)
   /**
    * Password checks in progress. All connections of a client arrive at once after a restart, and share one queued hash.
    */
@@ -104,7 +104,7 @@ export class UserAuthenticator implements Authenticator {
 
   constructor(options: UserAuthenticatorOptions) {
     this.#options = options
-    this.#brakes = new LoginBrakes(options)
+    this.#brakes = new AuthenticationThrottle(options)
     this.#memoryKey = options.random.bytes(32)
   }
 
@@ -114,17 +114,17 @@ export class UserAuthenticator implements Authenticator {
     return [...scramMechanisms, 'PLAIN', ...(tokens === null ? [] : (['OAUTHBEARER'] as const))]
   }
 
-  begin(mechanism: SaslMechanism, place: LoginPlace): SaslExchange {
+  begin(mechanism: SaslMechanism, place: ClientOrigin): SaslExchange {
     if (mechanism === 'PLAIN') return { next: message => this.#plain(message, place) }
     if (mechanism === 'OAUTHBEARER') return { next: message => this.#bearer(message, place) }
     return this.#scram(mechanism, place)
   }
 
-  byPassword(user: string, password: string, place: LoginPlace): Promise<Login> {
+  byPassword(user: string, password: string, place: ClientOrigin): Promise<Login> {
     return this.#braked(place, user, () => this.#checkPassword({ user, password }, place))
   }
 
-  byToken(token: string, place: LoginPlace): Promise<Login> {
+  byToken(token: string, place: ClientOrigin): Promise<Login> {
     return this.#free(place, () => this.#checkToken(token))
   }
 
@@ -133,7 +133,7 @@ export class UserAuthenticator implements Authenticator {
     return mechanism === 'OAUTHBEARER' || this.#options.users().get(userOf(principal) ?? '') !== undefined
   }
 
-  #scram(mechanism: ScramMechanism, place: LoginPlace): SaslExchange {
+  #scram(mechanism: ScramMechanism, place: ClientOrigin): SaslExchange {
     let user = ''
     const server = new ScramServer({
       mechanism,
@@ -166,7 +166,7 @@ export class UserAuthenticator implements Authenticator {
     return nonce
   }
 
-  #plain(message: Buffer, place: LoginPlace) {
+  #plain(message: Buffer, place: ClientOrigin) {
     const check = async () => ({
       toClient: Buffer.alloc(0),
       login: await this.#checkPassword(readPlain(message), place),
@@ -174,7 +174,7 @@ export class UserAuthenticator implements Authenticator {
     return this.#braked(place, userInPlain(message), check)
   }
 
-  #bearer(message: Buffer, place: LoginPlace) {
+  #bearer(message: Buffer, place: ClientOrigin) {
     const check = async () => ({
       toClient: Buffer.alloc(0),
       login: await this.#checkToken(readBearer(message)),
@@ -187,7 +187,7 @@ export class UserAuthenticator implements Authenticator {
    * unless the name has had many failures. A failure has the same message and timing either way. `user` is empty if the
    * attempt names no user.
    */
-  #braked<Result>(place: LoginPlace, user: string, login: () => Promise<Result>): Promise<Result> {
+  #braked<Result>(place: ClientOrigin, user: string, login: () => Promise<Result>): Promise<Result> {
     const { address } = place
     const mark = user && markOf(user)
     const isRegular = user !== '' && this.#regulars.get(regularOf(place, user)) === true
@@ -196,11 +196,11 @@ export class UserAuthenticator implements Authenticator {
   }
 
   /** Runs an unthrottled check that cannot be a guess: SCRAM's first message, or a signed token. */
-  #free<Result>(place: LoginPlace, login: () => Promise<Result>): Promise<Result> {
+  #free<Result>(place: ClientOrigin, login: () => Promise<Result>): Promise<Result> {
     return this.#told(place, this.#brakes.lookFreely(login))
   }
 
-  async #told<Result>({ address }: LoginPlace, look: Promise<Result>): Promise<Result> {
+  async #told<Result>({ address }: ClientOrigin, look: Promise<Result>): Promise<Result> {
     try {
       return await look
     } catch (error) {
@@ -210,7 +210,7 @@ export class UserAuthenticator implements Authenticator {
     }
   }
 
-  #loggedIn(user: string, mechanism: SaslMechanism, place: LoginPlace): Login {
+  #loggedIn(user: string, mechanism: SaslMechanism, place: ClientOrigin): Login {
     this.#regulars.set(regularOf(place, user), true)
     return { principal: principalOf(user), mechanism, expiresAtMs: null }
   }
@@ -221,7 +221,7 @@ export class UserAuthenticator implements Authenticator {
     return { ...(await tokens.check(token)), mechanism: 'OAUTHBEARER' }
   }
 
-  async #checkPassword({ user, password }: ReturnType<typeof readPlain>, place: LoginPlace): Promise<Login> {
+  async #checkPassword({ user, password }: ReturnType<typeof readPlain>, place: ClientOrigin): Promise<Login> {
     if (!place.isPrivate) {
       throw new AuthenticationFailed('Authentication failed: passwords are taken inside TLS only; use SCRAM or TLS')
     }
@@ -248,7 +248,7 @@ export class UserAuthenticator implements Authenticator {
   }
 
   /** Verifies a password. For an unknown user the check takes just as long, and its result is meaningless. */
-  async #isRight(user: string, password: string, known: UserCredentials | undefined, place: LoginPlace) {
+  async #isRight(user: string, password: string, known: UserCredentials | undefined, place: ClientOrigin) {
     const example = known ?? this.#example()
     const mechanism = scramMechanisms.find(one => example[one] !== undefined) ?? 'SCRAM-SHA-256'
     const credential = known?.[mechanism] ?? this.#madeUp(user, mechanism)
@@ -256,14 +256,14 @@ export class UserAuthenticator implements Authenticator {
     return timingSafeEqual(credentialOf(mechanism, salted, credential).storedKey, credential.storedKey)
   }
 
-  async #hashInTurn({ address }: LoginPlace, hash: () => Promise<Buffer>): Promise<Buffer> {
+  async #hashInTurn({ address }: ClientOrigin, hash: () => Promise<Buffer>): Promise<Buffer> {
     const fromThere = this.#waiting.get(address) ?? 0
     // Addresses with recent failures get only half of the queue, so that many guessing addresses leave capacity for the
     // others.
     const hasFailed = this.#brakes.hasFailed(address)
     const waitingMax = hasFailed ? hashingMax / 2 : hashingMax
     if (this.#waitingCount >= waitingMax || fromThere >= (hasFailed ? hashingPerGuesserMax : hashingPerAddressMax))
-      throw new TooBusy('Too many logins at once; try again later')
+      throw new AuthenticationBusy('Too many logins at once; try again later')
     this.#waitingCount++
     this.#waiting.set(address, fromThere + 1)
     const turn = this.#hashing.then(hash)
@@ -303,9 +303,9 @@ export class UserAuthenticator implements Authenticator {
 }
 
 /** A fault in one authentication fails that one, not the broker. Its message is left out: it may quote a password or a token. */
-function uncheckable(cause: unknown): TooBusy {
+function uncheckable(cause: unknown): AuthenticationBusy {
   const { code, name } = (cause ?? {}) as NodeJS.ErrnoException
-  return new TooBusy(`The credentials could not be checked (${code ?? name}); try again later`, { cause })
+  return new AuthenticationBusy(`The credentials could not be checked (${code ?? name}); try again later`, { cause })
 }
 
 /**
@@ -314,4 +314,4 @@ function uncheckable(cause: unknown): TooBusy {
  */
 const markOf = (name: string) => hash('sha256', name, 'base64')
 /** The key in `#regulars` for a user and an address. */
-const regularOf = ({ address }: LoginPlace, user: string) => markOf(`${user} at ${address}`)
+const regularOf = ({ address }: ClientOrigin, user: string) => markOf(`${user} at ${address}`)

@@ -13,7 +13,7 @@ export interface NamedResources {
   readonly cluster?: boolean
 }
 
-export interface WrittenRule extends NamedResources {
+export interface AclSpec extends NamedResources {
   /** A user name, or a full principal such as `User:alice`. */
   readonly user: string
   readonly operations: readonly number[]
@@ -23,7 +23,7 @@ export interface WrittenRule extends NamedResources {
   readonly host?: string
 }
 
-export function aclsOf(rule: WrittenRule): Acl[] {
+export function aclsOf(rule: AclSpec): Acl[] {
   const { user, isPrefix = false, isDenied = false, host = everywhere } = rule
   return resourcesOf(rule).flatMap(resource =>
     rule.operations.map(operation => ({

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
 import type { BrokerSettings } from '../config/configs.ts'
 import { type FileCalls, threadCalls } from '../platform/disk/file-calls.ts'
-import { LentFiles } from '../platform/disk/lent-files.ts'
+import { SendfileLeases } from '../platform/disk/lent-files.ts'
 import type { LoadOptions } from '../platform/native/add-on.ts'
 import type { IoRing } from '../platform/native/io-ring.ts'
 import type { DataDirLock } from './data-dir/lock.ts'
@@ -29,9 +29,9 @@ type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing
 const names = ['io_uring', 'time slices', 'checksums', 'sendfile'] as const
 type Name = (typeof names)[number]
 
-export class AddOns {
+export class NativeAddOns {
   /** The files for sendfile. Null if sendfile is disabled. */
-  readonly lent: LentFiles | null
+  readonly lent: SendfileLeases | null
   readonly #settings: Settings
   readonly #lock: DataDirLock
   readonly #log: Logger
@@ -50,7 +50,7 @@ export class AddOns {
     this.#lock = lock
     this.#log = log
     const onRefused = (errno: number) => this.#noSendFile(`the system refuses it (${getSystemErrorName(-errno)})`)
-    this.lent = settings.fetchSendsFiles ? new LentFiles(onRefused) : null
+    this.lent = settings.fetchSendsFiles ? new SendfileLeases(onRefused) : null
     if (settings.ioRing === 'off') this.#unused.set('io_uring', 'tidelog.io.uring=off')
     if (!settings.asksForSlices) this.#unused.set('time slices', 'tidelog.time.slices=false')
     if (!settings.sumsByAddOn) this.#unused.set('checksums', 'tidelog.checksums.add.on=false')
@@ -83,7 +83,7 @@ export class AddOns {
     if (!(await sleep(unaskedAfterMs, true, { signal }).catch(() => false))) return
     if (this.#settings.ioRing === 'auto') await this.#openRing(signal)
     if (this.#settings.asksForSlices && !signal.aborted) {
-      await this.#use('time slices', async () => (await import('../platform/native/time-slices.ts')).askForSlices)
+      await this.#use('time slices', async () => (await import('../platform/native/time-slices.ts')).requestTimeSlices)
     }
     if (this.#settings.sumsByAddOn && !signal.aborted) {
       await this.#use('checksums', async () => (await import('../platform/native/fast-sums.ts')).useFastSums)
@@ -121,7 +121,7 @@ export class AddOns {
     }
   }
 
-  async #lend(files: LentFiles): Promise<void> {
+  async #lend(files: SendfileLeases): Promise<void> {
     try {
       const { loadSendFile } = await import('../platform/native/send-file.ts')
       const send = await loadSendFile({ tell: why => this.#noSendFile(why), signal: this.#stopping.signal })

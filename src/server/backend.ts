@@ -20,7 +20,7 @@ import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { version } from '../platform/version.ts'
 import { changedOptions } from './changed-options.ts'
-import type { ClusterPlace } from './cluster.ts'
+import type { ClusterAttachment } from './cluster.ts'
 import { EventLog } from './logging/event-log.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
 
@@ -38,7 +38,7 @@ export interface BackendOptions extends Pick<BrokerOptions, 'intercept'> {
   /** Called when users may have been removed. */
   readonly onUsersGone?: () => void
   /** The node's cluster identity and peer connections. Undefined for a standalone broker. */
-  readonly cluster?: ClusterPlace
+  readonly cluster?: ClusterAttachment
   readonly role?: NodeRole | undefined
 }
 

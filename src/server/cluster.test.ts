@@ -7,12 +7,12 @@ import { loadIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
-import { type ClusterPlace, enterCluster } from './cluster.ts'
+import { type ClusterAttachment, enterCluster } from './cluster.ts'
 import { TestCluster } from './peers/testing/peers.ts'
 
 describe('a node on its way into a cluster', () => {
   let cluster: TestCluster
-  const places: ClusterPlace[] = []
+  const places: ClusterAttachment[] = []
   beforeEach(async () => {
     cluster = await TestCluster.of(1, 2)
   })

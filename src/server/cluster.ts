@@ -28,14 +28,14 @@ import { settleLostState } from './lost-state.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { PeerNeighbors } from './peers/neighbors.ts'
-import { type PeerIdentity, type PeerParts, Peers } from './peers/network.ts'
+import { type PeerDeps, type PeerIdentity, PeerNetwork } from './peers/network.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
 /** The connections to the other nodes, over any transport. */
-export type PeerLinks = Pick<Peers, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
-  Partial<Pick<Peers, 'refuseDisks' | 'complaints'>>
+export type PeerLinks = Pick<PeerNetwork, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
+  Partial<Pick<PeerNetwork, 'refuseDisks' | 'complaints'>>
 
-export interface ClusterPlace {
+export interface ClusterAttachment {
   readonly identity: NodeIdentity
   /** Already responds to handshakes. Regular traffic starts with `open`. The caller must close it. */
   readonly peers: PeerLinks
@@ -51,9 +51,11 @@ export interface ClusterPlace {
 }
 
 /** Resolves to null if `signal` aborts first. */
-export type EnterCluster = (options: ClusterOptions) => Promise<ClusterPlace | null>
+export type EnterCluster = (options: ClusterOptions) => Promise<ClusterAttachment | null>
 
-export async function enterCluster(options: ClusterOptions): Promise<(ClusterPlace & { peers: Peers }) | null> {
+export async function enterCluster(
+  options: ClusterOptions,
+): Promise<(ClusterAttachment & { peers: PeerNetwork }) | null> {
   const { settings, disk, stateless, clock } = options
   let identity = stateless === undefined ? await loadIdentity(disk) : await statelessIdentityOf(options, stateless)
   if (identity === null && settings.join !== undefined) {
@@ -109,12 +111,12 @@ async function statelessIdentityOf(options: ClusterOptions, stateless: Stateless
   }
 }
 
-function listen(options: ClusterOptions, nodeId: NodeId, self: PeerParts['self']): Promise<Peers> {
+function listen(options: ClusterOptions, nodeId: NodeId, self: PeerDeps['self']): Promise<PeerNetwork> {
   const { settings, clock, random, log, transport } = options
   const { listen, secret, join: contacts } = settings
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
   const own = { nodeId, listen, address: ownAddress(settings), peers: foundersOf(settings), contacts, secret }
-  return Peers.listen(own, { clock, random, log, featureLevels, self, transport })
+  return PeerNetwork.listen(own, { clock, random, log, featureLevels, self, transport })
 }
 
 /**
@@ -140,7 +142,7 @@ async function join(
 
 /** Passes `peers` the nodes that this node knew when it last ran. Returns false if `signal` aborts first. */
 async function findOthers(
-  peers: Peers,
+  peers: PeerNetwork,
   identity: NodeIdentity,
   saved: readonly PeerAddress[] | null,
   options: ClusterOptions,
@@ -176,7 +178,10 @@ async function askContacts(
   return admitted
 }
 
-function attachTo(peers: Peers, { settings, disk, log }: ClusterOptions): NonNullable<ClusterPlace['attach']> {
+function attachTo(
+  peers: PeerNetwork,
+  { settings, disk, log }: ClusterOptions,
+): NonNullable<ClusterAttachment['attach']> {
   return (engine, onFailure) => {
     const { node, nodeId, identity } = engine
     const known = new KnownNodes({
@@ -209,7 +214,7 @@ const statelessFactsOf = (era: number, phase: StatelessFacts['phase']) =>
  */
 const listenMs = { local: 1_500, remote: 5_000 }
 
-async function firstIdentity(peers: Peers, options: ClusterOptions): Promise<NodeIdentity | null> {
+async function firstIdentity(peers: PeerNetwork, options: ClusterOptions): Promise<NodeIdentity | null> {
   const { settings, disk, clock, random, log, onWait, signal } = options
   const isLocal = settings.nodes.every(({ address }) => isLoopback(address.host))
   const found = await findCluster(peers, {

@@ -6,27 +6,27 @@ import { TidelogError } from '../base/errors.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import { lostStateText, rejoinAdvice } from '../cluster/refused-disk.ts'
 import { nodesText } from '../engine/api/cluster-findings.ts'
-import { afterLostState, goOnAsBackup, rejoin } from '../engine/joining/rejoin.ts'
+import { afterLostState, continueAsBackup, rejoin } from '../engine/joining/rejoin.ts'
 import { sleep } from '../io/clock.ts'
 import type { ClusterOptions } from './cluster-options.ts'
-import type { Peers } from './peers/network.ts'
+import type { PeerNetwork } from './peers/network.ts'
 
 const askMs = 200
 
 /** Returns the identity with which the node continues, or null if `signal` aborts first. */
 export async function settleLostState(
-  peers: Peers,
+  peers: PeerNetwork,
   identity: NodeIdentity,
   { disk, random, clock, log, signal, onWait, acceptDataLoss }: ClusterOptions,
 ): Promise<NodeIdentity | null> {
-  if (peers.addresses.length === 0) return goOnAsBackup(disk, identity)
+  if (peers.addresses.length === 0) return continueAsBackup(disk, identity)
   if (acceptDataLoss !== true) throw new TidelogError('CONFIG', `${lostStateText(identity.nodeId)}. ${rejoinAdvice}`)
   for (let said = ''; !signal.aborted; await sleep(clock, askMs)) {
     const facts = await Promise.all(peers.addresses.map(address => peers.ask(address)))
     const answers = facts.map(one => (one?.clusterId === identity.clusterId ? one : null))
     const decision = afterLostState(answers)
     if (decision !== 'wait') onWait(null)
-    if (decision === 'go on as a backup') return goOnAsBackup(disk, identity)
+    if (decision === 'go on as a backup') return continueAsBackup(disk, identity)
     if (decision === 'rejoin') {
       log.warn({ component: 'cluster' }, 'this node has lost state that it had confirmed, and rejoins as a new disk')
       return rejoin(disk, random, identity)

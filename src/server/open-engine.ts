@@ -7,14 +7,14 @@ import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { NodeCompute } from '../platform/compute/compute.ts'
+import { ThreadedCompute } from '../platform/compute/compute.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { volumeOf } from '../platform/store/open.ts'
 import { storeText } from '../platform/store/place.ts'
-import { StartCheck } from '../platform/store/start-check.ts'
+import { StoreStartCheck } from '../platform/store/start-check.ts'
 import type { Admitted } from '../wire/peer-join.ts'
 import { Backend, type BackendOptions } from './backend.ts'
-import type { ClusterPlace } from './cluster.ts'
+import type { ClusterAttachment } from './cluster.ts'
 import { forgottenStatelessWarning } from './data-dir/forgotten-stateless.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import { mustShareStore } from './data-dir/store-to-join.ts'
@@ -28,7 +28,7 @@ export async function openCluster(
   disk: Disk,
   transport: PeerTransport | undefined,
   stateless: StatelessNode | undefined,
-): Promise<ClusterPlace | null> {
+): Promise<ClusterAttachment | null> {
   const onWait = (until: string | null) => health.waiting(until)
   const checkAdmission = (admitted: Admitted) => mustShareStore(settings.store, admitted, nodeClock)
   const parts = {
@@ -50,10 +50,10 @@ export async function openCluster(
   return cluster
 }
 
-export interface EngineParts extends Pick<BackendOptions, 'intercept'> {
+export interface EngineDeps extends Pick<BackendOptions, 'intercept'> {
   readonly disk: Disk
   readonly store: ObjectStore | null
-  readonly cluster: ClusterPlace | null
+  readonly cluster: ClusterAttachment | null
   /** The configs that describe the listeners, which open later. */
   readonly listenerFacts: () => Iterable<readonly [string, string]>
   readonly onUsersGone: () => void
@@ -61,17 +61,17 @@ export interface EngineParts extends Pick<BackendOptions, 'intercept'> {
 
 export interface OpenedBackend {
   readonly backend: Backend
-  readonly compute: NodeCompute
+  readonly compute: ThreadedCompute
   readonly storeCheck: StoreCheck
   /** See `Server.swap`. */
   readonly swap: (change: () => Promise<Disk>) => Promise<void>
 }
 
 /** Opens the engine and the broker behind the listeners. */
-export async function openBackend(startup: Startup, parts: EngineParts): Promise<OpenedBackend> {
+export async function openBackend(startup: Startup, parts: EngineDeps): Promise<OpenedBackend> {
   const { settings, host, log, health, onFatal, opened } = startup
   const { store, cluster, listenerFacts, onUsersGone, intercept } = parts
-  const compute = new NodeCompute(nodeClock)
+  const compute = new ThreadedCompute(nodeClock)
   opened.defer(() => compute.close())
   const storeCheck = new StoreCheck(startup, parts)
   const { storeUrl, passed: storeTried } = storeCheck
@@ -117,7 +117,7 @@ export class StoreCheck {
   /** Empty without an object store. */
   readonly storeUrl: string
   readonly #startup: Startup
-  readonly #parts: EngineParts
+  readonly #parts: EngineDeps
   /** Tiered storage starts when this resolves. */
   readonly #storeChecked = Promise.withResolvers<void>()
   /**
@@ -125,9 +125,9 @@ export class StoreCheck {
    * uses. A new node may register only with a usable store.
    */
   readonly #checksStoreEarly: boolean
-  #storeCheck: StartCheck | null = null
+  #storeCheck: StoreStartCheck | null = null
 
-  constructor(startup: Startup, parts: EngineParts) {
+  constructor(startup: Startup, parts: EngineDeps) {
     const { store } = startup.settings
     this.storeUrl = store === null ? '' : storeText(store)
     this.#startup = startup
@@ -172,6 +172,6 @@ export class StoreCheck {
 
   #beginStoreCheck(): void {
     const { store } = this.#parts
-    if (store !== null) this.#storeCheck = new StartCheck(store, nodeClock)
+    if (store !== null) this.#storeCheck = new StoreStartCheck(store, nodeClock)
   }
 }

@@ -7,27 +7,27 @@ import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
-import { isTaken } from '../platform/sockets/bind.ts'
+import { isAddressInUse } from '../platform/sockets/bind.ts'
 import { version } from '../platform/version.ts'
 import type { Authenticator } from '../security/authentication.ts'
-import { Sessions } from './auth/sessions.ts'
+import { ConsoleSessions } from './auth/sessions.ts'
 import type { Backend } from './backend.ts'
-import { Callers } from './http/callers.ts'
+import { HttpAuthenticator } from './http/callers.ts'
 import { consolePages } from './http/console/pages.ts'
 import { AllowedHosts } from './http/hosts.ts'
-import { LoopDelay } from './http/loop-delay.ts'
+import { EventLoopDelay } from './http/loop-delay.ts'
 import { RouteTable } from './http/routes/table.ts'
 import { HttpServer } from './http/server.ts'
-import { ChangeLog } from './http/writes/change-log.ts'
-import { WriteService } from './http/writes/service.ts'
+import { HttpAuditLog } from './http/writes/change-log.ts'
+import { HttpWriteService } from './http/writes/service.ts'
 import { recoveryOnly } from './kafka/dispatch.ts'
-import { KafkaDoors } from './kafka/listeners.ts'
+import { KafkaListeners } from './kafka/listeners.ts'
 import { type Logger, RateLimitedLog } from './logging/log.ts'
 import { defaultLimits } from './net/connection-limits.ts'
-import { Waits } from './net/waits.ts'
+import { LongPolls } from './net/waits.ts'
 import type { NodeTls } from './open-tls.ts'
 import { ownAddress } from './settings/cluster-settings.ts'
-import type { DoorPort, Settings } from './settings/types.ts'
+import type { ListenerPort, Settings } from './settings/types.ts'
 import type { Startup } from './startup.ts'
 import { TextServer } from './text/server.ts'
 
@@ -35,7 +35,7 @@ import { TextServer } from './text/server.ts'
 const graceMsMax = 10_000
 
 /** The listeners' addresses, with the configured host. Null for a disabled listener. */
-export interface Doors {
+export interface ListenerEndpoints {
   readonly kafka: Address
   readonly text: Address | null
   readonly http: Address | null
@@ -46,8 +46,8 @@ export interface Doors {
 }
 
 export interface Listeners extends HttpPorts {
-  readonly doors: Doors
-  readonly kafka: KafkaDoors
+  readonly doors: ListenerEndpoints
+  readonly kafka: KafkaListeners
   readonly text: TextServer | null
   /** Starts serving clients. A cluster node calls it once it has registered. */
   readonly admit: () => Promise<unknown>
@@ -55,7 +55,7 @@ export interface Listeners extends HttpPorts {
   readonly abandon: () => Promise<unknown>
 }
 
-export interface ListenerParts extends HttpPorts {
+export interface ListenerDeps extends HttpPorts {
   readonly tls: NodeTls
   /** Its engine and broker are asked for with each request, because `Server.swap` replaces them. */
   readonly backend: Backend
@@ -67,7 +67,7 @@ export interface ListenerParts extends HttpPorts {
    */
   readonly canFinishRequests: () => boolean
   /** Called as soon as the Kafka listeners are bound. */
-  readonly onKafka: (kafka: KafkaDoors) => void
+  readonly onKafka: (kafka: KafkaListeners) => void
 }
 
 /** Null for a port that is disabled. */
@@ -103,7 +103,7 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPort
   return { http, metrics }
 }
 
-export async function openListeners(startup: Startup, parts: ListenerParts): Promise<Listeners> {
+export async function openListeners(startup: Startup, parts: ListenerDeps): Promise<Listeners> {
   const { settings, host, log, loginLog, onFatal, opened } = startup
   const { http, metrics, tls, backend, authenticator, sendsFiles } = parts
   const broker = () => backend.broker
@@ -112,7 +112,7 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   const opensLater = settings.cluster !== null
   const service = host.service(broker)
   let isServing = !opensLater
-  const kafka = await KafkaDoors.open({
+  const kafka = await KafkaListeners.open({
     service: opensLater ? recoveryOnly(service, () => isServing) : service,
     opensLater,
     sendsFiles,
@@ -136,7 +136,7 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
     http?.webSocket('/text', text.webSocketRoute)
   }
 
-  const addressOf = (door: CountedDoor | null) => (door === null ? null : { host: settings.host, port: door.port })
+  const addressOf = (door: CountedListener | null) => (door === null ? null : { host: settings.host, port: door.port })
   const doors = {
     kafka: kafka.address,
     text: addressOf(text),
@@ -144,7 +144,7 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
     ...(metrics !== null && { metrics: { host: settings.host, port: metrics.port } }),
     more: kafka.more,
   }
-  let loopDelay: LoopDelay | null = null
+  let loopDelay: EventLoopDelay | null = null
   if (http !== null || metrics !== null) {
     loopDelay = serveRoutes(startup, parts, { doors, kafka, text })
     opened.defer(() => loopDelay?.close())
@@ -158,7 +158,7 @@ export async function openListeners(startup: Startup, parts: ListenerParts): Pro
   return { doors, kafka, text, http, metrics, admit, abandon }
 }
 
-function openText(startup: Startup, parts: ListenerParts, port: number, opensLater: boolean): Promise<TextServer> {
+function openText(startup: Startup, parts: ListenerDeps, port: number, opensLater: boolean): Promise<TextServer> {
   const { settings, host, log, loginLog, onFatal } = startup
   const { textFrameBytesMax, connectionIdleMsMax, requestBudgetBytesMax } = settings.broker.settings
   const { connectionsMax, connectionsPerAddressMax, arrivalsPerSecondMax } = settings.broker.settings
@@ -191,7 +191,7 @@ function openText(startup: Startup, parts: ListenerParts, port: number, opensLat
 
 /** Opens a listener unless it is disabled. If its default port is taken, the node runs without it. */
 async function openOptional<T>(
-  door: DoorPort | null,
+  door: ListenerPort | null,
   log: Logger,
   open: (port: number) => Promise<T>,
 ): Promise<T | null> {
@@ -199,16 +199,16 @@ async function openOptional<T>(
   try {
     return await open(door.port)
   } catch (error) {
-    if (door.isGiven || !isTaken(error)) throw error
+    if (door.isGiven || !isAddressInUse(error)) throw error
     log.warn({ component: 'server' }, `${(error as Error).message}; that listener stays disabled`)
     return null
   }
 }
 
-interface OpenDoors {
-  readonly doors: Doors
-  readonly kafka: KafkaDoors
-  readonly text: CountedDoor | null
+interface OpenedListeners {
+  readonly doors: ListenerEndpoints
+  readonly kafka: KafkaListeners
+  readonly text: CountedListener | null
 }
 
 const allRoutes = new RouteTable(true)
@@ -218,10 +218,10 @@ const basicRoutes = new RouteTable(false)
 const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
 
 /** Starts serving HTTP routes in addition to the health checks. The routes are loaded by the first request for one. */
-function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, text }: OpenDoors): LoopDelay {
+function serveRoutes(startup: Startup, parts: ListenerDeps, { doors, kafka, text }: OpenedListeners): EventLoopDelay {
   const { settings, host, log, onFatal, opened, startedAtMs } = startup
   const { http, metrics, backend, authenticator } = parts
-  const loopDelay = new LoopDelay(nodeClock)
+  const loopDelay = new EventLoopDelay(nodeClock)
   const subject = {
     broker: () => backend.broker,
     engine: () => backend.engine,
@@ -234,15 +234,19 @@ function serveRoutes(startup: Startup, parts: ListenerParts, { doors, kafka, tex
     clientSettings: () => kafka.clientSettings(settings, authenticator),
     loopDelayMs: loopDelay.ms,
   }
-  const callers = new Callers({
+  const callers = new HttpAuthenticator({
     authenticator,
     tls: settings.tls,
     users: () => backend.engine.security.state.users,
-    sessions: new Sessions({ clock: nodeClock, random: nodeRandom, reauthMs: settings.broker.settings.sessionMsMax }),
+    sessions: new ConsoleSessions({
+      clock: nodeClock,
+      random: nodeRandom,
+      reauthMs: settings.broker.settings.sessionMsMax,
+    }),
   })
-  const waits = new Waits()
-  const writes = new WriteService({
-    changes: new ChangeLog(log.child({ component: 'changes' }), nodeClock),
+  const waits = new LongPolls()
+  const writes = new HttpWriteService({
+    changes: new HttpAuditLog(log.child({ component: 'changes' }), nodeClock),
     subject,
     waits,
     pass: host.pass,
@@ -267,18 +271,18 @@ function reportFault(backend: Backend, error: unknown, path: string): void {
   backend.reportFault(error, { api: path, version: 0, clientId: null })
 }
 
-function doorTexts({ kafka, text, http }: Doors) {
+function doorTexts({ kafka, text, http }: ListenerEndpoints) {
   const textOf = (address: Address | null) => (address === null ? null : addressText(address))
   return { kafka: addressText(kafka), text: textOf(text), http: textOf(http) }
 }
 
-interface CountedDoor {
+interface CountedListener {
   readonly port: number
   readonly connectionCount: number
 }
 
 /** Connection counts by listener. Disabled listeners are omitted. */
-function connectionsOf(doors: Readonly<Record<string, CountedDoor | null>>): Record<string, number> {
+function connectionsOf(doors: Readonly<Record<string, CountedListener | null>>): Record<string, number> {
   const open = Object.entries(doors).filter(([, door]) => door !== null)
   return Object.fromEntries(open.map(([name, door]) => [name, door?.connectionCount ?? 0]))
 }

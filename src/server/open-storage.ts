@@ -11,7 +11,7 @@ import { threadCalls } from '../platform/disk/file-calls.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { openStore } from '../platform/store/open.ts'
 import { liesIn, storeText } from '../platform/store/place.ts'
-import { AddOns } from './add-ons.ts'
+import { NativeAddOns } from './add-ons.ts'
 import { labelDisk } from './data-dir/disks.ts'
 import { checkJournalStore } from './data-dir/journal-store.ts'
 import { settleNodeId } from './data-dir/own-identity.ts'
@@ -25,7 +25,7 @@ import type { Startup } from './startup.ts'
  * Checks and locks the data directory. Returns the add-ons, which stay open as long as the lock is held, or null if the
  * host uses none.
  */
-export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<AddOns | null> {
+export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<NativeAddOns | null> {
   if (host.disk !== null) return null
   const misplaced = checkJournalStore(settings)
   if (misplaced !== null) log.warn({ component: 'store' }, misplaced)
@@ -44,7 +44,7 @@ export async function lockDataDir({ settings, host, log, opened }: Startup): Pro
   })
   opened.defer(() => lock.release())
   if (!host.usesAddOns) return null
-  const addOns = new AddOns(settings.broker.settings, dataDir, lock, log.child({ component: 'storage' }))
+  const addOns = new NativeAddOns(settings.broker.settings, dataDir, lock, log.child({ component: 'storage' }))
   opened.defer(() => addOns.close())
   return addOns
 }
@@ -72,7 +72,7 @@ export async function checkNodeId(startup: Startup): Promise<void> {
   if (startup.host.disk === null && (isStateless || !restore)) await settleId(startup)
 }
 
-export async function openDisk({ settings, host, log, signal }: Startup, addOns: AddOns | null): Promise<Disk> {
+export async function openDisk({ settings, host, log, signal }: Startup, addOns: NativeAddOns | null): Promise<Disk> {
   if (host.disk !== null) return host.disk
   const onUnsyncedFolders = (why: string) =>
     log.warn(

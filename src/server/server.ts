@@ -3,7 +3,7 @@
  * reverse order. HTTP opens early, so that it can report the progress of startup.
  */
 import { TidelogError } from '../base/errors.ts'
-import { Opened } from '../base/opened.ts'
+import { ResourceStack } from '../base/opened.ts'
 import type { Broker } from '../broker/broker.ts'
 import { troubleNotes } from '../broker/queues/trouble.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -16,11 +16,11 @@ import type { Backend, BackendOptions } from './backend.ts'
 import { type Host, processHost } from './host.ts'
 import { watchCluster } from './http/cluster-watch.ts'
 import { Health } from './http/health.ts'
-import type { KafkaDoors } from './kafka/listeners.ts'
-import { LoginLog } from './logging/authentication-log.ts'
+import type { KafkaListeners } from './kafka/listeners.ts'
+import { AuthenticationLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
 import { type OpenedBackend, openBackend, openCluster } from './open-engine.ts'
-import { type Doors, type Listeners, openHttp, openListeners } from './open-listeners.ts'
+import { type ListenerEndpoints, type Listeners, openHttp, openListeners } from './open-listeners.ts'
 import { checkNodeId, lockDataDir, openDisk, openObjectStore, restoreFromStore } from './open-storage.ts'
 import { openTls, peerTransport } from './open-tls.ts'
 import { type ClusterSettings, registeredAddresses } from './settings/cluster-settings.ts'
@@ -47,7 +47,7 @@ export interface ServerOptions extends Pick<BackendOptions, 'intercept'> {
   readonly reopening?: Reopening | undefined
 }
 
-interface ServerParts extends OpenedBackend {
+interface ServerDeps extends OpenedBackend {
   readonly health: Health
   readonly authenticator: Authenticator
   readonly listeners: Listeners
@@ -55,18 +55,18 @@ interface ServerParts extends OpenedBackend {
 }
 
 export class Server implements AsyncDisposable {
-  readonly #parts: ServerParts
-  readonly #opened: Opened
+  readonly #parts: ServerDeps
+  readonly #opened: ResourceStack
   #closing: Promise<void> | null = null
 
-  private constructor(parts: ServerParts, opened: Opened) {
+  private constructor(parts: ServerDeps, opened: ResourceStack) {
     this.#parts = parts
     this.#opened = opened
   }
 
   /** Resolves when clients are served, which is after crash recovery. */
   static async open(options: ServerOptions): Promise<Server> {
-    const opened = new Opened()
+    const opened = new ResourceStack()
     try {
       return new Server(await Server.#openParts(options, opened), opened.move())
     } catch (error) {
@@ -76,10 +76,10 @@ export class Server implements AsyncDisposable {
     }
   }
 
-  static async #openParts(options: ServerOptions, opened: Opened): Promise<ServerParts> {
+  static async #openParts(options: ServerOptions, opened: ResourceStack): Promise<ServerDeps> {
     const { settings, log, onFatal, intercept, signal = never, host = processHost(settings) } = options
     const health = new Health()
-    const loginLog = new LoginLog(log.child({ component: 'security' }), nodeClock)
+    const loginLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
     const startedAtMs = nodeClock.nowMs()
     const startup: Startup = { settings, host, log, loginLog, health, startedAtMs, onFatal, signal, opened }
 
@@ -96,7 +96,7 @@ export class Server implements AsyncDisposable {
     const stateless = StatelessNode.of(startup, store, disk, options.reopening)
     const cluster = await openCluster(startup, disk, transport, stateless)
 
-    let kafka: KafkaDoors | null = null
+    let kafka: KafkaListeners | null = null
     let listeners: Listeners | null = null
     const httpAddress = http === null ? '' : addressText({ host: settings.host, port: http.port })
     const behind = await openBackend(startup, {
@@ -149,7 +149,7 @@ export class Server implements AsyncDisposable {
     return parts
   }
 
-  get doors(): Doors {
+  get doors(): ListenerEndpoints {
     return this.#parts.listeners.doors
   }
 
@@ -222,7 +222,7 @@ export class Server implements AsyncDisposable {
 }
 
 /** Registers this node with its cluster, then admits clients. While there is no controller, only recovery requests are served. */
-async function register(startup: Startup, cluster: ClusterSettings, parts: ServerParts): Promise<void> {
+async function register(startup: Startup, cluster: ClusterSettings, parts: ServerDeps): Promise<void> {
   const { settings, health, onFatal, signal, opened } = startup
   const { backend, storeCheck, authenticator, listeners } = parts
   const { recovery } = backend.engine

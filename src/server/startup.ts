@@ -1,8 +1,8 @@
 /** What all phases of `Server.open` share. */
-import type { Opened } from '../base/opened.ts'
+import type { ResourceStack } from '../base/opened.ts'
 import type { Host } from './host.ts'
 import type { Health } from './http/health.ts'
-import type { LoginLog } from './logging/authentication-log.ts'
+import type { AuthenticationLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
 import type { Settings } from './settings/types.ts'
 
@@ -10,12 +10,12 @@ export interface Startup {
   readonly settings: Settings
   readonly host: Host
   readonly log: Logger
-  readonly loginLog: LoginLog
+  readonly loginLog: AuthenticationLog
   readonly health: Health
   readonly startedAtMs: number
   readonly onFatal: (error: Error) => void
   /** Ends every wait for other nodes or for the object store. */
   readonly signal: AbortSignal
   /** Each phase registers here what it opens; it is closed in reverse order. */
-  readonly opened: Opened
+  readonly opened: ResourceStack
 }

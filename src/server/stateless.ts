@@ -5,11 +5,11 @@
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import { StoredOutcomes } from '../coordinator/transactions/stored-outcomes.ts'
+import { StoredTransactionOutcomes } from '../coordinator/transactions/stored-outcomes.ts'
 import { within } from '../engine/api/deadline.ts'
 import { statelessIdentity } from '../engine/stateless/directory.ts'
 import { type Discard, type Entry, enterStateless } from '../engine/stateless/entry.ts'
-import { StatelessWatch, type WatchParts } from '../engine/stateless/watch.ts'
+import { ObsoleteDirectoryWatch, type WatchDeps } from '../engine/stateless/watch.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Neighbors } from '../io/network.ts'
 import { isStoreError, type ObjectStore } from '../io/object-store.ts'
@@ -41,7 +41,7 @@ export class StatelessNode {
   readonly #store: ObjectStore
   readonly #disk: Disk
   readonly #reopening: Reopening
-  #watch: StatelessWatch | null = null
+  #watch: ObsoleteDirectoryWatch | null = null
   /** The key of the node's heartbeat in the object store. Set only for a standalone node that has started. */
   #heartbeatKey: string | null = null
 
@@ -89,7 +89,7 @@ export class StatelessNode {
         // An embedded broker has the store to itself, so it always takes over. `--take-over` applies only to the first
         // start, not to reopenings, so that two clusters cannot keep taking the store from each other.
         takesOver: host.disk !== null || (settings.takeOver && discard === null),
-        outcomes: new StoredOutcomes(),
+        outcomes: new StoredTransactionOutcomes(),
         info: message => log.info(message),
         warn: message => log.warn(message),
         onWait: until => {
@@ -103,10 +103,10 @@ export class StatelessNode {
   }
 
   /** Call this before the engine connects to other nodes, and again for any engine that replaces it. */
-  watch(engine: WatchParts['engine'], neighbors: Neighbors | null): void {
+  watch(engine: WatchDeps['engine'], neighbors: Neighbors | null): void {
     const { host, log, onFatal } = this.#startup
     if (neighbors === null) this.#heartbeatKey = heartbeatKey(engine.identity.clusterId, engine.identity.statelessEra)
-    this.#watch = new StatelessWatch({
+    this.#watch = new ObsoleteDirectoryWatch({
       engine,
       store: this.#store,
       neighbors,

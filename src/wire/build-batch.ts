@@ -74,11 +74,11 @@ export function buildBatch(records: readonly RecordDraft[], options: BatchOption
   batch.writeInt32BE(options.baseSequence ?? -1, 53)
   batch.writeInt32BE(options.recordCount ?? records.length, 57)
   body.copy(batch, batchHeaderBytes)
-  return sealBatch(batch)
+  return updateBatchCrc(batch)
 }
 
 /** Recomputes the checksum after the batch was modified. Returns the same buffer. */
-export function sealBatch(batch: Buffer): Buffer {
+export function updateBatchCrc(batch: Buffer): Buffer {
   batch.writeUInt32BE(crc32c(batch.subarray(batchCrcFrom)), 17)
   return batch
 }

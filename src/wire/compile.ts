@@ -82,13 +82,13 @@ function compile(message: Message, version: number): Codec {
 // Reading
 
 function readerOf(type: TypeNode, target: Target): Read {
-  const code = new Code()
+  const code = new CodecSourceBuilder()
   const value = readInto(code, type, target)
   return code.toFunction('from', `return ${value}`)
 }
 
 /** Adds the statements that read a value, and returns the name of the variable that holds it. */
-function readInto(code: Code, type: TypeNode, target: Target): string {
+function readInto(code: CodecSourceBuilder, type: TypeNode, target: Target): string {
   if (type.kind === 'struct') {
     const read = target.version < type.nullableSince ? structReader(type, target) : nullableStructReader(type, target)
     return code.variable(`${code.outside(read)}(from)`)
@@ -118,7 +118,7 @@ function refuseNull(kind: string): never {
  * all structs of a schema have the same shape in V8.
  */
 function structReader(struct: StructNode, target: Target, isWhole = true): Read {
-  const code = new Code()
+  const code = new CodecSourceBuilder()
   const members = struct.fields.map(
     field =>
       `${field.name}: ${isInPlace(field, target) ? readInto(code, field.type, target) : code.outside(field.default)}`,
@@ -144,7 +144,7 @@ function isInPlace(field: Field, target: Target): boolean {
  * because V8 cannot optimize a loop or closure that all structs share (`bench/codec.ts`). The text contains only names
  * from tidelog's own schemas.
  */
-class Code {
+class CodecSourceBuilder {
   readonly #statements: string[] = []
   readonly #outside: unknown[] = []
 
@@ -219,13 +219,13 @@ function bytesMin(type: TypeNode, target: Target): number {
 // Writing
 
 function writerOf(type: TypeNode, target: Target): Write {
-  const code = new Code()
+  const code = new CodecSourceBuilder()
   writeFrom(code, type, target, 'value')
   return code.toFunction('to, value')
 }
 
 /** Adds the statements that write the variable `value`. */
-function writeFrom(code: Code, type: TypeNode, target: Target, value: string): void {
+function writeFrom(code: CodecSourceBuilder, type: TypeNode, target: Target, value: string): void {
   if (type.kind === 'struct') {
     const write = target.version < type.nullableSince ? structWriter(type, target) : nullableStructWriter(type, target)
     code.add(`${code.outside(write)}(to, ${value})`)
@@ -256,7 +256,7 @@ function writeFrom(code: Code, type: TypeNode, target: Target, value: string): v
 type StructValue = { readonly [name: string]: unknown }
 
 function structWriter(struct: StructNode, target: Target, isWhole = true): Write<StructValue> {
-  const code = new Code()
+  const code = new CodecSourceBuilder()
   for (const field of struct.fields.filter(one => one.essential && !hasField(one, target.version))) {
     const check = (value: unknown) =>
       invariant(isDefault(field, value), 'a field that matters is written only into versions that have it')

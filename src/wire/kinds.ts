@@ -112,11 +112,11 @@ export class UnionCodec<M extends Union> {
 }
 
 /** For a field that is one of a few words: its place in their list. */
-export function placeIn<T>(words: readonly T[], word: T): number {
+export function enumIndexOf<T>(words: readonly T[], word: T): number {
   return words.indexOf(word)
 }
 
-export function wordAt<T>(words: readonly T[], place: number): T {
+export function enumValueAt<T>(words: readonly T[], place: number): T {
   const word = words[place]
   if (word === undefined) throw new ProtocolError(`a field has value ${place}, of ${words.length} that there are`)
   return word

@@ -23,14 +23,14 @@ export function encodeRecord<M extends Message>(table: M, value: Draft<M>, versi
  * the buffers are in use.
  */
 export function encodeRecordPieces<M extends Message>(table: M, value: Draft<M>): readonly Buffer[] {
-  const writer = new SharingWriter()
+  const writer = new ZeroCopyWriter()
   writeBody(table, table.versions[1], writer, value)
   return writer.finish().chunks
 }
 
 const copiedBytesMax = 4 << 20
 
-class SharingWriter extends WireWriter {
+class ZeroCopyWriter extends WireWriter {
   override bytes(bytes: Uint8Array): void {
     if (bytes.length <= copiedBytesMax) super.bytes(bytes)
     else this.rope(ropeOf(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)))

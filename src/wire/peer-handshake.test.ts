@@ -8,8 +8,8 @@ import { type PeerFrame, type ReceivedFrame, readPeerFrame } from './peer.ts'
 import {
   AcceptorHandshake,
   DialerHandshake,
+  type HandshakeOptions,
   type HandshakeStep,
-  type Introduction,
   type NodeFacts,
   nonceBytes,
   type Secret,
@@ -41,7 +41,7 @@ function secretOf(text: string): Secret {
   return { sign, verify: (message, proof) => sign(message).equals(proof) }
 }
 
-function introductionOf(nodeId: number, change: Partial<Introduction> = {}): Introduction {
+function introductionOf(nodeId: number, change: Partial<HandshakeOptions> = {}): HandshakeOptions {
   return {
     self: factsOf(nodeId),
     secret: null,
@@ -55,7 +55,7 @@ function introductionOf(nodeId: number, change: Partial<Introduction> = {}): Int
 const sent = (frame: PeerFrame): ReceivedFrame => readPeerFrame(ropeOf(flattenRope(frame).subarray(4)))
 
 /** What each side makes of the other. */
-function meet(dialer: Introduction, acceptor: Introduction, wanted = acceptor.self.nodeId) {
+function meet(dialer: HandshakeOptions, acceptor: HandshakeOptions, wanted = acceptor.self.nodeId) {
   const sides = [new AcceptorHandshake(acceptor), new DialerHandshake(dialer, 'data', wanted)] as const
   const steps: (HandshakeStep | null)[] = [null, null]
   let frame: PeerFrame | null = sides[1].begin()
@@ -107,7 +107,7 @@ describe('the handshake between nodes', () => {
     const a = secretOf('a')
     const b = secretOf('b')
     const old = factsOf(1, { featureLevels: [5, 6] })
-    const cases: readonly [string, Introduction, Introduction, NodeId?][] = [
+    const cases: readonly [string, HandshakeOptions, HandshakeOptions, NodeId?][] = [
       ['other cluster', introductionOf(3), introductionOf(1, { judge: () => 'other cluster' })],
       ['id in use', introductionOf(3, { judge: () => 'id in use' }), introductionOf(1)],
       ['other node', introductionOf(3), introductionOf(1), 2 as NodeId],

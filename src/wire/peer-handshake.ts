@@ -105,7 +105,7 @@ export interface Secret {
 }
 
 /** The inputs that each side needs for a handshake. */
-export interface Introduction {
+export interface HandshakeOptions {
   readonly self: NodeFacts
   readonly secret: Secret | null
   /** Random, and never used twice. */
@@ -201,13 +201,13 @@ const noProof = Buffer.alloc(0)
 
 /** The handshake of the node that opened the connection. */
 export class DialerHandshake {
-  readonly #own: Introduction
+  readonly #own: HandshakeOptions
   readonly #channel: PeerChannel
   readonly #wanted: NodeId
   #hello: Buffer | null = null
   #greeted: Greeted | null = null
 
-  constructor(own: Introduction, channel: PeerChannel, wanted: NodeId) {
+  constructor(own: HandshakeOptions, channel: PeerChannel, wanted: NodeId) {
     this.#own = own
     this.#channel = channel
     this.#wanted = wanted
@@ -253,10 +253,10 @@ export class DialerHandshake {
 
 /** The handshake of the node that accepted the connection. */
 export class AcceptorHandshake {
-  readonly #own: Introduction
+  readonly #own: HandshakeOptions
   #greeted: Greeted | null = null
 
-  constructor(own: Introduction) {
+  constructor(own: HandshakeOptions) {
     this.#own = own
   }
 
@@ -303,7 +303,7 @@ export class AcceptorHandshake {
 
 const isWanted = ({ nodeId }: NodeFacts, wanted: NodeId) => wanted === anyNode || wanted === nodeId
 
-function introduce({ self, secret, nonce }: Introduction) {
+function introduce({ self, secret, nonce }: HandshakeOptions) {
   const { clusterId, nodeId, diskId, incarnation, featureLevels, members, lostDisks, address } = self
   const [featureFrom, featureTo] = featureLevels
   const row = { clusterId: clusterId ?? noTopicId, nodeId, diskId: toUuid(diskId), incarnation, members }
@@ -336,7 +336,7 @@ function toFacts(row: Hello['facts']): NodeFacts {
 }
 
 /** Returns why the two nodes are incompatible, or null if they are not. Both sides run this check. */
-function misfit(own: Introduction, theirs: Hello | Welcome, peer: NodeFacts, channel: PeerChannel): Refusal | null {
+function misfit(own: HandshakeOptions, theirs: Hello | Welcome, peer: NodeFacts, channel: PeerChannel): Refusal | null {
   const [lowest, highest] = own.self.featureLevels
   const [theirLowest, theirHighest] = peer.featureLevels
   if (commonVersion(theirs) < 0 || lowest > theirHighest || theirLowest > highest) return 'version'

@@ -5,7 +5,7 @@
 import { type NodeId, noTopicId, type TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { readBody, writeBody } from './compile.ts'
-import { placeIn, wordAt } from './kinds.ts'
+import { enumIndexOf, enumValueAt } from './kinds.ts'
 import {
   array,
   type Body,
@@ -63,7 +63,7 @@ const joinTable = message({
 const addressesTable = message({ name: 'PeerAddresses', ...forEver, body: { nodes } })
 
 export function writeJoinResponse(response: JoinResponse): PeerFrame {
-  const outcome = placeIn(outcomes, response.is)
+  const outcome = enumIndexOf(outcomes, response.is)
   const body = { why: '', clusterId: noTopicId, nodeId: anyNode, nodes: [], ...response, outcome }
   return writePeerFrame(connectionKinds.joinResponse, to => writeBody(joinTable, 0, to, body))
 }
@@ -72,7 +72,7 @@ export function writeJoinResponse(response: JoinResponse): PeerFrame {
 export function readJoinResponse(frame: ReceivedFrame): JoinResponse {
   if (frame.kind !== connectionKinds.joinResponse) throw new ProtocolError('a node did not respond to a join')
   const { outcome, why, ...admitted } = read(joinTable, frame)
-  const is = wordAt(outcomes, outcome)
+  const is = enumValueAt(outcomes, outcome)
   return is === 'admitted' ? { is, ...admitted } : { is, why }
 }
 

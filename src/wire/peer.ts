@@ -9,7 +9,7 @@
  * corrupted frame is never interpreted: it closes the connection.
  */
 import { holdMemory } from '../base/buffer-pool.ts'
-import { crc32cOfStretch } from '../base/crc32c.ts'
+import { crc32cOfRange } from '../base/crc32c.ts'
 import { crc32cOfRope, emptyRope, flattenRope, peekRope, type Rope, sliceRope, startingWith } from '../base/rope.ts'
 import { type ArrivedFrame, frameLengthBytes } from './frame.ts'
 import { ProtocolError } from './protocol-error.ts'
@@ -106,7 +106,7 @@ export function readPeerFrame(frame: ArrivedFrame): ReceivedFrame {
   if (headEnd > frame.length) throw new ProtocolError('a frame between nodes ends within its head')
   const head = peekRope(frame, preambleBytes, headEnd)
   const rest = headEnd === frame.length ? emptyRope : sliceRope(frame, headEnd, frame.length)
-  const checksum = crc32cOfStretch(head, 0, head.length, crc32cOfStretch(preamble, 0, checksumAt))
+  const checksum = crc32cOfRange(head, 0, head.length, crc32cOfRange(preamble, 0, checksumAt))
   const batches = body === bodies.batches ? cutBatches(rest, frame.release !== undefined) : []
   if (summed(body, rest, batches, checksum) !== preamble.readUInt32BE(checksumAt)) {
     throw new ProtocolError('a frame between nodes was corrupted in transit')
@@ -129,8 +129,8 @@ function startOf(kind: number, body: number, writeHead: (to: WireWriter) => void
 const noPreamble = Buffer.alloc(headFrom)
 
 function sumOfStart(start: Buffer): number {
-  const first = crc32cOfStretch(start, frameLengthBytes, frameLengthBytes + checksumAt)
-  return crc32cOfStretch(start, headFrom, start.length, first)
+  const first = crc32cOfRange(start, frameLengthBytes, frameLengthBytes + checksumAt)
+  return crc32cOfRange(start, headFrom, start.length, first)
 }
 
 function finished(start: Buffer, frame: PeerFrame, checksum: number): PeerFrame {

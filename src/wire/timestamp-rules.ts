@@ -8,7 +8,7 @@ export interface TimestampRules {
 }
 
 /** Whether the timestamp is within the topic's limits. NaN never is. */
-export function isTimely(timestampMs: number, { nowMs, ...rules }: TimestampRules): boolean {
+export function isTimestampInRange(timestampMs: number, { nowMs, ...rules }: TimestampRules): boolean {
   return timestampMs >= nowMs - rules.timestampBeforeMaxMs && timestampMs <= nowMs + rules.timestampAfterMaxMs
 }
 
@@ -16,7 +16,7 @@ export function isTimely(timestampMs: number, { nowMs, ...rules }: TimestampRule
  * Builds the error message. It shows both the record's time and the broker's, because the cause is more often a wrong
  * clock than a wrong record.
  */
-export function whyUntimely(timestampMs: number, { nowMs, ...rules }: TimestampRules): string {
+export function timestampRangeError(timestampMs: number, { nowMs, ...rules }: TimestampRules): string {
   const isLate = !(timestampMs <= nowMs)
   const [config, allowedMs] = isLate
     ? ['message.timestamp.after.max.ms', rules.timestampAfterMaxMs]

@@ -6,7 +6,7 @@ import { Prng } from '../base/prng.ts'
 import { type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import { compress } from '../platform/compute/compress.ts'
-import { type BatchOptions, buildBatch, type RecordDraft, sealBatch } from './build-batch.ts'
+import { type BatchOptions, buildBatch, type RecordDraft, updateBatchCrc } from './build-batch.ts'
 import type { KafkaErrorName } from './kafka-errors.ts'
 import { batchCrcMatches, readBatchHeaderOfRope, writeInt64 } from './record-batch.ts'
 import { cutIntoChunks } from './testing/arbitraries.ts'
@@ -35,14 +35,14 @@ function batchWith(options: BatchOptions = {}, drafts = records): Buffer {
 function changed(change: (batch: Buffer) => void): Buffer {
   const batch = batchWith()
   change(batch)
-  return sealBatch(batch)
+  return updateBatchCrc(batch)
 }
 
 /** With a byte more than its records have. */
 function lengthened(batch: Buffer): Buffer {
   const longer = Buffer.concat([batch, Buffer.alloc(1)])
   longer.writeInt32BE(longer.length - 12, 8)
-  return sealBatch(longer)
+  return updateBatchCrc(longer)
 }
 
 function verdict(batch: Rope | Buffer | null, overrides: Partial<BatchRules> = {}): KafkaErrorName {
@@ -203,7 +203,7 @@ describe('the highest timestamp', () => {
   test('beyond 2^53 in the header is corrected, too', () => {
     const batch = batchWith()
     batch.fill(0x7f, 35, 43)
-    assert.equal(settled(sealBatch(batch)).maxTimestamp, nowMs + 1)
+    assert.equal(settled(updateBatchCrc(batch)).maxTimestamp, nowMs + 1)
   })
 
   test('is -1 where no record has one, and where all lie before 1970, as in Kafka', () => {
@@ -269,7 +269,7 @@ test('random changes, right checksum or not, give a verdict and never an excepti
     const batch = Buffer.from(batchWith())
     for (let changes = prng.between(1, 4); changes > 0; changes--) batch[prng.between(0, 61)] = prng.uint32() & 0xff
     if (prng.chance(0.5)) writeInt64(batch, 0, 0)
-    const sealed = prng.chance(0.7) ? sealBatch(batch) : batch
+    const sealed = prng.chance(0.7) ? updateBatchCrc(batch) : batch
     const cut = sealed.subarray(0, prng.chance(0.2) ? prng.between(0, sealed.length) : sealed.length)
     verdict(cutIntoChunks(cut, [prng.uint32()]))
   }

@@ -23,7 +23,7 @@ import {
   transactionalBit,
 } from './record-batch.ts'
 import { timesOfRecords } from './record-times.ts'
-import { isTimely, type TimestampRules, whyUntimely } from './timestamp-rules.ts'
+import { isTimestampInRange, type TimestampRules, timestampRangeError } from './timestamp-rules.ts'
 
 export interface BatchRules extends TimestampRules {
   /** The version of the produce request. zstd requires version 7. */
@@ -163,7 +163,7 @@ function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): Val
   for (const timestamp of [times.max, times.min]) {
     // These values mean that no record has a timestamp, or that none is after 1969.
     if (timestamp === noTimestamp || timestamp === Number.POSITIVE_INFINITY) continue
-    if (!isTimely(timestamp, rules)) return refuse('INVALID_TIMESTAMP', whyUntimely(timestamp, rules))
+    if (!isTimestampInRange(timestamp, rules)) return refuse('INVALID_TIMESTAMP', timestampRangeError(timestamp, rules))
   }
   return times.max === header.maxTimestamp ? taken : { ...taken, header: stampCreateTime(records, header, times.max) }
 }
@@ -177,6 +177,7 @@ function settleAppendTime(records: Rope, header: BatchHeader, rules: BatchRules)
   if (rules.timestampType === 'LogAppendTime' || maxTimestamp === noTimestamp) {
     return refuse('INVALID_TIMESTAMP', 'a client cannot set the timestamp type LogAppendTime')
   }
-  if (!isTimely(maxTimestamp, rules)) return refuse('INVALID_TIMESTAMP', whyUntimely(maxTimestamp, rules))
+  if (!isTimestampInRange(maxTimestamp, rules))
+    return refuse('INVALID_TIMESTAMP', timestampRangeError(maxTimestamp, rules))
   return { error: 'NONE', header: stampCreateTime(records, header, maxTimestamp), bytes: records }
 }

@@ -17,7 +17,7 @@ import { basename, join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { detect } from '../../src/cli/inspect/detect.ts'
 import type { Finding } from '../../src/cli/inspect/finding.ts'
-import { Source } from '../../src/cli/inspect/source.ts'
+import { InspectedFile } from '../../src/cli/inspect/source.ts'
 import { Cli } from '../support/cli.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
@@ -50,7 +50,7 @@ describe('a data directory', () => {
   const fileLike = (pattern: RegExp) => files().find(path => pattern.test(path) && statSync(path).size > 0)!
 
   function findingsIn(path: string): Finding[] {
-    using source = Source.open(path)
+    using source = InspectedFile.open(path)
     return [...detect(source, { records: true, showRecords: false }).read(source)]
   }
 

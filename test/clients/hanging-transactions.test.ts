@@ -6,13 +6,13 @@ import { flattenRope, ropeOf, sliceRope } from '../../src/base/rope.ts'
 import { archiveSettings } from '../../src/config/tiering-settings.ts'
 import { recoverClusterApi } from '../../src/engine/api/recovery-requests.ts'
 import { viewCurrentCluster } from '../../src/engine/health/cluster-view.ts'
-import { Ground } from '../../src/sim/full/diskless/ground.ts'
+import { DisklessFixture } from '../../src/sim/full/diskless/ground.ts'
 import { engineOf } from '../../src/sim/full/diskless/testing/steps.ts'
 import { KafkaClient, orNull } from '../../src/sim/full/kafka-client.ts'
 import { takeBackup } from '../../src/sim/full/restore.ts'
 import { giveVolumes, newVolume, restart } from '../../src/sim/full/scenarios/volumes.ts'
 import { KafkaServer } from '../../src/sim/full/transactions.ts'
-import type { Who } from '../../src/sim/transactions/ground.ts'
+import type { ProducerIdentity } from '../../src/sim/transactions/ground.ts'
 import { committedValues, valueBatch } from '../../src/sim/transactions/records.ts'
 import { decodeResponse, encodeRequest } from '../../src/wire/exchange.ts'
 import { frameLengthBytes } from '../../src/wire/frame.ts'
@@ -24,7 +24,7 @@ async function scene(context: TestContext, isStateless: boolean, version: 1 | 2 
   const configs = { 'transaction.state.log.num.partitions': '1', 'transaction.state.log.replication.factor': '1' }
   const tuning = () => ({ archive: { ...archiveSettings, sharedMs: 10_000 }, isStoredByDefault: true })
   const wishes = { isStateless, configs, ...(isStateless && { tuning }) }
-  const ground = await Ground.start({}, 1 << 20, wishes)
+  const ground = await DisklessFixture.start({}, 1 << 20, wishes)
   context.after(() => ground[Symbol.dispose]())
   const { run } = ground
   if (isStateless) await giveVolumes(run, false)
@@ -38,7 +38,7 @@ async function scene(context: TestContext, isStateless: boolean, version: 1 | 2 
     }
   }
   const { producerId, producerEpoch } = await retried(() => server.init('tx', timeoutMs))
-  const who: Who = { transactionalId: 'tx', self: { producerId, producerEpoch }, version }
+  const who: ProducerIdentity = { transactionalId: 'tx', self: { producerId, producerEpoch }, version }
   const coordinator = ground.partition('__transaction_state')?.leader as NodeId
   const [leader, third] = run.nodeIds.filter(nodeId => nodeId !== coordinator) as [NodeId, NodeId]
   const spec = { name: 't', partitions: 1, replicationFactor: 1, configs: new Map(), assignments: [[leader]] }

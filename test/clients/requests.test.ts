@@ -8,7 +8,7 @@ import { zstdCompressSync } from 'node:zlib'
 import { noTopicId, type TopicId } from '../../src/base/ids.ts'
 import { ropeOf, sliceRope } from '../../src/base/rope.ts'
 import { type Api, apis } from '../../src/wire/api-keys.ts'
-import { type BatchOptions, buildBatch, sealBatch } from '../../src/wire/build-batch.ts'
+import { type BatchOptions, buildBatch, updateBatchCrc } from '../../src/wire/build-batch.ts'
 import { decodeResponse, encodeRequest } from '../../src/wire/exchange.ts'
 import { kafkaErrors } from '../../src/wire/kafka-errors.ts'
 import type { Draft } from '../../src/wire/messages/schema.ts'
@@ -347,7 +347,7 @@ describe('requests', () => {
     const changed = (change: (batch: Buffer) => void, seal = true) => {
       const batch = base()
       change(batch)
-      return seal ? sealBatch(batch) : batch
+      return seal ? updateBatchCrc(batch) : batch
     }
     const dayMs = 86_400_000
     const cases: readonly (readonly [string, string, () => Buffer])[] = [

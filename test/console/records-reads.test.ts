@@ -10,7 +10,7 @@ import type { PartitionStore } from '../../src/engine/api/storage.ts'
 import type { Compute } from '../../src/io/compute.ts'
 import { scanRecords } from '../../src/platform/compute/record-scan.ts'
 import { MemoryDisk } from '../../src/sim/testing/disk.ts'
-import { buildBatch, sealBatch } from '../../src/wire/build-batch.ts'
+import { buildBatch, updateBatchCrc } from '../../src/wire/build-batch.ts'
 import { readBatchHeader, writeInt64 } from '../../src/wire/record-batch.ts'
 
 const compute: Compute = { ...inlineCompute, scanRecords: async job => scanRecords(job) }
@@ -32,7 +32,7 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
     for (let i = 0; i < batches; i++) {
       const bytes = Buffer.from(model)
       for (const at of [27, 35]) writeInt64(bytes, beganMs + i, at)
-      sealBatch(bytes)
+      updateBatchCrc(bytes)
       const done = await stores[i % partitions]!.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
       assert.equal(done.error, 'NONE')
     }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../src/base/ids.ts'
 import { isSeal, journalObjectKey, parseJournalKey, sharedObjectKey, sharedRef } from '../../src/objects/keys.ts'
-import { Ground } from '../../src/sim/full/diskless/ground.ts'
+import { DisklessFixture } from '../../src/sim/full/diskless/ground.ts'
 import {
   appendAll,
   createAt,
@@ -15,7 +15,7 @@ import {
 } from '../../src/sim/full/diskless/testing/steps.ts'
 
 test('a restore beside a living cluster fences it, and has all that it acknowledged', async () => {
-  using ground = await Ground.start({ sharedMs: 500 })
+  using ground = await DisklessFixture.start({ sharedMs: 500 })
   const { run } = ground
   await ground.createStored('stored', 1)
   let acknowledged = 0
@@ -36,7 +36,7 @@ test('a restore beside a living cluster fences it, and has all that it acknowled
 })
 
 test('a restore has the stored records of a topic whose older segments were replicated', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   await ground.run.createTopic('stored', 1, {})
   await appendAll(ground, 'stored', 'ab')
   await setFlush(ground, 'stored', 'store')
@@ -51,7 +51,7 @@ test('a restore has the stored records of a topic whose older segments were repl
 })
 
 test('the sweep deletes objects that arrive after their journal has ended, and nothing that is needed', async () => {
-  using ground = await Ground.start({ sharedMs: 0, taskIntervalMs: 200, metadataMs: 500, sweepAgeMs: 1000 })
+  using ground = await DisklessFixture.start({ sharedMs: 0, taskIntervalMs: 200, metadataMs: 500, sweepAgeMs: 1000 })
   const { run, bucket } = ground
   await createAt(ground, 'deleted', 1 as NodeId)
   await createAt(ground, 'stored', 2 as NodeId)
@@ -75,7 +75,7 @@ test('the sweep deletes objects that arrive after their journal has ended, and n
 })
 
 test('with small disks the cache copies roll and go, and producers only wait', async () => {
-  using ground = await Ground.start({ taskIntervalMs: 200 }, 1 << 20)
+  using ground = await DisklessFixture.start({ taskIntervalMs: 200 }, 1 << 20)
   const { run } = ground
   await ground.createStored('stored', 1)
   for (const { files } of run.machines.values()) files.capacityBytes = files.usedBytes + (4 << 20)

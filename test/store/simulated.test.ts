@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { Prng } from '../../src/base/prng.ts'
 import type { Clock } from '../../src/io/clock.ts'
 import { pagesOf } from '../../src/io/object-store.ts'
-import { fairWeather, SimulatedBucket, type StoreWeather } from '../../src/sim/testing/object-store.ts'
+import { fairWeather, SimulatedBucket, type StoreFaultRates } from '../../src/sim/testing/object-store.ts'
 import { put, storeContract, textOf } from './contract.ts'
 
 /** Whatever takes time is due at the next turn, in order. */
@@ -25,7 +25,7 @@ storeContract('the simulated store', {
 })
 
 describe('the simulated store', () => {
-  const opened = (weather: Partial<StoreWeather>) => {
+  const opened = (weather: Partial<StoreFaultRates>) => {
     const misuses: string[] = []
     const bucket = new SimulatedBucket(hurried, new Prng(7), { onMisuse: what => misuses.push(what) })
     bucket.weather = { ...fairWeather, ...weather }

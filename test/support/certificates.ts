@@ -2,7 +2,7 @@
 import { createPrivateKey } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type CertificateWish, type Issued, issue, issueAuthority } from '../../src/server/tls/certificate.ts'
+import { type CertificateSpec, type Issued, issue, issueAuthority } from '../../src/server/tls/certificate.ts'
 
 const hourMs = 60 * 60 * 1000
 /** Of one that lasts for less than a month the log warns. */
@@ -41,7 +41,7 @@ export class TestAuthority {
   /** For `hours` from an hour ago on; none of its hosts are given for a client. */
   issue(
     name: string,
-    { hours = hoursDefault, ...wish }: Partial<CertificateWish> & { readonly hours?: number } = {},
+    { hours = hoursDefault, ...wish }: Partial<CertificateSpec> & { readonly hours?: number } = {},
   ): Issued {
     const authority = { name: this.#name, key: createPrivateKey(this.#issued.key) }
     return issue({ name, hosts, ...lasting(hours), ...wish }, authority)

@@ -8,7 +8,7 @@ import { BufferPool } from '../../src/base/buffer-pool.ts'
 import type { NodeId } from '../../src/base/ids.ts'
 import { flattenRope } from '../../src/base/rope.ts'
 import { nodeClock } from '../../src/platform/clock.ts'
-import { greet } from '../../src/server/peers/greeting.ts'
+import { runHandshake } from '../../src/server/peers/greeting.ts'
 import { secretOf } from '../../src/server/peers/secret.ts'
 import { type Api, apis } from '../../src/wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../src/wire/exchange.ts'
@@ -122,7 +122,7 @@ export const probePeer: Probe = (port, client) =>
     }
     const handshake = new DialerHandshake(introduction, 'ask', one)
     const makeSocket = () => socketTo(port, client)
-    greet({ makeSocket, handshake, clock: nodeClock, timeoutMs: 60_000, memory }, greeting => {
+    runHandshake({ makeSocket, handshake, clock: nodeClock, timeoutMs: 60_000, memory }, greeting => {
       if (greeting.is === 'agreed') greeting.stream.destroy()
       resolve(greeting.is === 'agreed')
     })

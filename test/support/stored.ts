@@ -5,7 +5,7 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import type { Topic } from '../../src/cluster/metadata.ts'
 import { decodeMetadata } from '../../src/cluster/snapshot.ts'
 import { clustersIn, listMetadata } from '../../src/objects/metadata-folder.ts'
-import { decodeClusterCopy } from '../../src/objects/metadata-snapshot.ts'
+import { decodeClusterSnapshot } from '../../src/objects/metadata-snapshot.ts'
 import { openStore } from '../../src/platform/store/open.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { ask } from './http.ts'
@@ -100,7 +100,7 @@ async function copiedTopics(folder: string): Promise<readonly Topic[]> {
   if (newest === undefined) return []
   try {
     const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })
-    return [...decodeMetadata(decodeClusterCopy(bytes, newest.key, clusterId).saved.state).topics.values()]
+    return [...decodeMetadata(decodeClusterSnapshot(bytes, newest.key, clusterId).saved.state).topics.values()]
   } catch {
     // Removed meanwhile: a newer one is there.
     return []

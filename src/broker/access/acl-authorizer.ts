@@ -6,7 +6,7 @@
 import type { AccessSettings } from '../../config/access-settings.ts'
 import type { SecurityStore } from '../../engine/api/security-store.ts'
 import { type Acl, operations, permissions, resourceTypes } from '../../security/acl.ts'
-import type { AclIndex, Question } from '../../security/acl-index.ts'
+import type { AclIndex, AuthorizationRequest } from '../../security/acl-index.ts'
 import { type Identity, userOf } from '../../security/principal.ts'
 import type { Access, AccessRule, Resource } from './api-permissions.ts'
 
@@ -27,7 +27,7 @@ export interface Decision {
   readonly by: Acl | 'not-enforced' | 'super-user' | 'no-matching-acl' | 'resource-without-acls'
 }
 
-export class AclAccess {
+export class AclAuthorizer {
   readonly #store: SecurityStore
   readonly #settings: AccessSettings
 
@@ -108,7 +108,7 @@ export class AclAccess {
   }
 
   /** Decides every authorization check. A preview passes its own `acls` instead of the cluster's. */
-  explain(question: Question, acls: AclIndex = this.#store.state.acls): Decision {
+  explain(question: AuthorizationRequest, acls: AclIndex = this.#store.state.acls): Decision {
     const { principal, alias } = question
     if (!this.isOn) return { isAllowed: true, by: 'not-enforced' }
     if (this.isSuper(principal) || (alias !== undefined && this.isSuper(alias)))

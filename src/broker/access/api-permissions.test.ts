@@ -4,7 +4,7 @@ import { type ApiName, apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchOf, errorIn, testBroker } from '../testing/test-broker.ts'
 import { parseCommand, textRules } from '../text/commands.ts'
-import { TextDoor } from '../text/text-service.ts'
+import { TextService } from '../text/text-service.ts'
 import { type Access, type AccessRule, accessRules, authorizedOperations } from './api-permissions.ts'
 
 const acl = { resourceType: 2, resourceName: 'a', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }
@@ -188,7 +188,7 @@ test('who may do nothing is told so by every command of the text protocol with a
   await storage.add('secret')
   const raft = () => ({}) as never
   const parts = { clock, nodeId: storage.nodeId, clusterId: storage.clusterId, raft, address: () => '' }
-  const door = new TextDoor({ door: broker.ownDoor('User:cursors'), ...parts })
+  const door = new TextService({ door: broker.ownDoor('User:cursors'), ...parts })
   const commands: Record<keyof typeof textRules, string> = {
     register: 'REGISTER new',
     put: 'PUT secret x',

@@ -5,7 +5,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { batchOf, errorIn, testBroker, testConnection } from '../testing/test-broker.ts'
-import { TextDoor } from '../text/text-service.ts'
+import { TextService } from '../text/text-service.ts'
 import { ClientQuotas } from './client-quotas.ts'
 
 type Entity = Partial<Record<'user' | 'client-id' | 'ip', string | null>>
@@ -120,7 +120,7 @@ test('by the text protocol, who used more waits before his next command', async 
     raft: () => ({}) as never,
     address: () => '',
   }
-  const text = new TextDoor({ door: broker.ownDoor('User:cursors'), ...parts })
+  const text = new TextService({ door: broker.ownDoor('User:cursors'), ...parts })
   const client = broker.door('User:a')
   const put = (payload: string) => text.run({ do: 'put', topic: 'orders', payload }, client)
   assert.equal((await put('x'.repeat(1_500))).text, 'OK')

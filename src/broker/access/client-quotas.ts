@@ -16,7 +16,7 @@ export interface Client extends Identity {
   readonly clientId: string
 }
 
-interface Asker {
+interface Requester {
   readonly principal: string
   readonly clientId: string | null
   readonly version: number
@@ -61,7 +61,7 @@ export class ClientQuotas {
    * Requests whose client must be throttled under `controller_mutation_rate`, whether their changes were accepted or
    * refused.
    */
-  readonly #changedTooMuch = new WeakSet<Asker>()
+  readonly #changedTooMuch = new WeakSet<Requester>()
   #versionThen = -1
   #stateThen: unknown = null
 
@@ -94,7 +94,7 @@ export class ClientQuotas {
    * Whether a request may create or delete this many partitions (`controller_mutation_rate`). A client over its quota
    * is refused if its API version supports the error. An older client is only throttled afterwards.
    */
-  mayChange(asker: Asker, api: Api, partitions: number): boolean {
+  mayChange(asker: Requester, api: Api, partitions: number): boolean {
     const limit = this.isOn ? this.#limitOf('controller_mutation_rate', clientOf(asker)) : null
     if (limit === null) return true
     const { perSecond, meter } = limit
@@ -121,7 +121,7 @@ export class ClientQuotas {
   }
 
   /** Like `charge`, for all quotas that apply to a request. */
-  chargeRequest(asker: Asker, { api, busyMs, requestBytes, answerBytes }: Usage): number {
+  chargeRequest(asker: Requester, { api, busyMs, requestBytes, answerBytes }: Usage): number {
     const client = clientOf(asker)
     const busy = this.charge('request_percentage', client, busyMs)
     if (this.#changedTooMuch.has(asker)) return Math.max(busy, this.#changeExcessMs(client))
@@ -178,7 +178,7 @@ export class ClientQuotas {
   }
 }
 
-const clientOf = ({ principal, connection, clientId }: Asker): Client => ({
+const clientOf = ({ principal, connection, clientId }: Requester): Client => ({
   principal,
   alias: connection?.alias,
   clientId: clientId ?? '',

@@ -2,7 +2,7 @@
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { queues } from '../../cluster/commands.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -12,15 +12,15 @@ import { type Body, zeroOf } from '../../wire/messages/schema.ts'
 import type { Handler } from '../request/handler.ts'
 import { historyApi, nodeEventsApi, nodeFactsApi, partitionEndsApi, storeUseApi, topicActivityApi } from './messages.ts'
 import type { NodeEvent } from './node-events.ts'
-import { type ProcessFacts, Recorder } from './recorder.ts'
+import { ActivityRecorder, type ProcessFacts } from './recorder.ts'
 import { sumTraffic } from './ring.ts'
 
-export interface ActivityParts {
+export interface ClusterActivityDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator
   /** Null on a standalone node. */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
   readonly onFault: (error: unknown) => void
 }
 
@@ -35,7 +35,10 @@ export interface TopicActivity {
 
 export type Reply<A extends Api> = Omit<Body<A['response']>, 'errorCode'>
 
-type Responder<A extends Api> = (recorder: Recorder, request: Body<A['request']>) => Reply<A> | Promise<Reply<A>>
+type Responder<A extends Api> = (
+  recorder: ActivityRecorder,
+  request: Body<A['request']>,
+) => Reply<A> | Promise<Reply<A>>
 
 const responder = <A extends Api>(api: A, respond: Responder<A>) => [api, respond as unknown as Responder<Api>] as const
 
@@ -50,19 +53,19 @@ const responders = new Map<Api, Responder<Api>>([
 
 const waitMs = 1_000
 
-export class Activity {
-  readonly #parts: ActivityParts
-  #running: { readonly engine: Engine; readonly recorder: Recorder } | null = null
+export class ClusterActivity {
+  readonly #parts: ClusterActivityDeps
+  #running: { readonly engine: Engine; readonly recorder: ActivityRecorder } | null = null
   #isStopped = false
 
-  constructor(parts: ActivityParts) {
+  constructor(parts: ClusterActivityDeps) {
     this.#parts = parts
   }
 
   /** Starts recording. No activity data exists before this call, or in a broker that never makes it. */
   start(engine: Engine, facts: ProcessFacts): void {
     if (this.#isStopped || this.#running !== null) return
-    const recorder = new Recorder({
+    const recorder = new ActivityRecorder({
       ...this.#parts,
       engine,
       facts,
@@ -95,7 +98,7 @@ export class Activity {
   }
 
   /** This node's recent requests to the object store; null before the start. */
-  get storeUse(): ReturnType<Recorder['storeUse']> | null {
+  get storeUse(): ReturnType<ActivityRecorder['storeUse']> | null {
     return this.#running?.recorder.storeUse() ?? null
   }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import type { SealReason } from '../../chain/segment.ts'
-import { inTurns } from '../../io/steps.ts'
+import { runSteps } from '../../io/steps.ts'
 import { machineClock } from '../testing/engine-broker.ts'
 import { chainEvents, type TopicChains } from './chain-events.ts'
 
@@ -25,7 +25,7 @@ async function eventsOf(topics: readonly { name: string; partitions: readonly { 
     return known
   }
   const all = topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(numbered) }))
-  const events = await inTurns(machineClock, chainEvents(all))
+  const events = await runSteps(machineClock, chainEvents(all))
   return events.map(({ kind, atMs, from, to, segments }) => `${atMs} ${kind} ${from}>${[...to].sort()} x${segments}`)
 }
 

@@ -1,15 +1,15 @@
 /**
  * Sums the last hour's history of all nodes, and reports which nodes' data is missing. A node keeps its history
- * (`Ring`) only in memory and loses it on a restart.
+ * (`ActivityRingBuffer`) only in memory and loses it on a restart.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { ClusterNode, Traffic } from '../../engine/api/storage.ts'
-import type { Activity, Reply } from './activity.ts'
+import type { ClusterActivity, Reply } from './activity.ts'
 import { historyApi } from './messages.ts'
 import type { NodeEvent } from './node-events.ts'
 import { type Point, slotCount, slotMs, sumTraffic } from './ring.ts'
 
-export interface HistoryAsk {
+export interface HistoryQuery {
   readonly nodes: readonly Pick<ClusterNode, 'nodeId' | 'isUp' | 'incarnation'>[]
   readonly nowMs: number
   /** Null selects all topics. */
@@ -33,8 +33,8 @@ export interface ClusterHistory {
 type History = Reply<typeof historyApi>
 
 export async function clusterHistory(
-  activity: Pick<Activity, 'ask' | 'events'>,
-  { nodes, nowMs, topicIds, maySeeGroup }: HistoryAsk,
+  activity: Pick<ClusterActivity, 'ask' | 'events'>,
+  { nodes, nowMs, topicIds, maySeeGroup }: HistoryQuery,
 ): Promise<ClusterHistory> {
   const firstSlot = Math.floor(nowMs / slotMs) - slotCount
   const fromMs = firstSlot * slotMs

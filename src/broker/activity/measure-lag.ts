@@ -14,7 +14,7 @@ import type { GroupLag } from './ring.ts'
 /** If a node has more committed offsets than this, its lag is reported as unknown. */
 const offsetsMax = 100_000
 
-export interface LagParts {
+export interface LagDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: Pick<GroupCoordinator, 'list' | 'firstOffsets'>
@@ -34,7 +34,7 @@ interface Position {
 }
 
 /** Returns the nonzero lags by group and topic, or null if any part of the lag is unknown. */
-export async function measureLag(parts: LagParts): Promise<GroupLag[] | null> {
+export async function measureLag(parts: LagDeps): Promise<GroupLag[] | null> {
   const positions = await positionsOf(parts)
   const ends = positions === null ? null : await endsOf(parts, new Set(positions.map(({ partition }) => partition)))
   if (positions === null || ends === null) return null
@@ -56,7 +56,7 @@ export function rangeHere(storage: Pick<Storage, 'nodeId'>, partition: Partition
 }
 
 /** Returns the committed offsets, ordered by group and topic, or null if they are not all available. */
-async function positionsOf({ storage, clock, groups }: LagParts): Promise<Position[] | null> {
+async function positionsOf({ storage, clock, groups }: LagDeps): Promise<Position[] | null> {
   const offsetsTopic = storage.topicByName(offsetsTopicName)
   if (offsetsTopic === undefined) return []
   // No node reports the groups of a leaderless partition, so the lag would be incomplete.
@@ -79,7 +79,7 @@ async function positionsOf({ storage, clock, groups }: LagParts): Promise<Positi
   return positions
 }
 
-async function endsOf({ storage, askEnds }: LagParts, partitions: ReadonlySet<PartitionStore>) {
+async function endsOf({ storage, askEnds }: LagDeps, partitions: ReadonlySet<PartitionStore>) {
   const ends = new Map<PartitionStore, LogRange>()
   const asking = Array.from(
     Map.groupBy(partitions, ({ leader }) => leader),

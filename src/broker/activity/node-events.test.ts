@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
-import { eventsMax, type Members, mergeEvents, type NodeEvent, NodeEvents } from './node-events.ts'
+import { eventsMax, type Members, mergeEvents, type NodeEvent, NodeEventLog } from './node-events.ts'
 
 const up = { isUp: true, incarnation: 1, state: 'active' } as const
 type Member = Members['nodes'] extends ReadonlyMap<NodeId, infer Value> ? Value : never
@@ -14,7 +14,7 @@ const members = (second: Member | null, term = 1): Members => ({
 const texts = (events: readonly NodeEvent[]) => events.map(({ atMs, kind, nodeId }) => `${atMs} ${kind} ${nodeId}`)
 
 test('each change of a node is noted once, and the notes are bounded', () => {
-  const events = new NodeEvents(1 as NodeId, members(null), 0)
+  const events = new NodeEventLog(1 as NodeId, members(null), 0)
   const again = { ...up, incarnation: 2 }
   const steps = [members(up), members(up), members({ ...up, isUp: false }, 2), members(again, 2)]
   steps.push(members({ ...again, state: 'draining' }, 2), members(null, 2))
@@ -41,7 +41,7 @@ test('what several nodes saw is one event at the earliest time; what one saw twi
 
 test('a node that only stalled is back, and has not started; only the others know when', () => {
   const seenBy = (self: number) => {
-    const events = new NodeEvents(self as NodeId, members(up), 0)
+    const events = new NodeEventLog(self as NodeId, members(up), 0)
     events.update(members({ ...up, isUp: false }), 1)
     events.update(members(up), 2)
     return texts(events.all).slice(1)

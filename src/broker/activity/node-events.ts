@@ -40,7 +40,7 @@ export const eventsMax = 200
 
 const stateEvents = { active: 'undrained', draining: 'draining', lost: 'lost' } as const
 
-export class NodeEvents {
+export class NodeEventLog {
   readonly #events: NodeEvent[] = []
   readonly #self: NodeId
   #nodes: Members['nodes']

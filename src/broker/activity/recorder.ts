@@ -8,12 +8,12 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { type LagParts, measureLag, rangeHere } from './measure-lag.ts'
+import { type LagDeps, measureLag, rangeHere } from './measure-lag.ts'
 import type { historyApi } from './messages.ts'
-import { type Members, NodeEvents } from './node-events.ts'
-import { RecentCounts } from './recent-counts.ts'
-import { LagSample, noTraffic, RateSample, Ring, slotMs, sumTraffic } from './ring.ts'
-import { TopicMeters } from './topic-meters.ts'
+import { type Members, NodeEventLog } from './node-events.ts'
+import { CounterWindow } from './recent-counts.ts'
+import { ActivityRingBuffer, LagSample, noTraffic, RateSample, slotMs, sumTraffic } from './ring.ts'
+import { TopicRateMeters } from './topic-meters.ts'
 
 /** Facts about the process, supplied by the program that hosts the broker. */
 export interface ProcessFacts {
@@ -21,7 +21,7 @@ export interface ProcessFacts {
   readonly memoryBytes: () => number
 }
 
-export interface RecorderParts extends Pick<LagParts, 'groups' | 'askEnds'> {
+export interface ActivityRecorderDeps extends Pick<LagDeps, 'groups' | 'askEnds'> {
   readonly engine: Engine
   readonly clock: Clock
   readonly facts: ProcessFacts
@@ -30,12 +30,12 @@ export interface RecorderParts extends Pick<LagParts, 'groups' | 'askEnds'> {
 
 const idleRates = new RateSample([])
 
-export class Recorder {
-  readonly events: NodeEvents
-  readonly #parts: RecorderParts
-  readonly #ring = new Ring()
-  readonly #meters: TopicMeters
-  readonly #storeUse: RecentCounts
+export class ActivityRecorder {
+  readonly events: NodeEventLog
+  readonly #parts: ActivityRecorderDeps
+  readonly #ring = new ActivityRingBuffer()
+  readonly #meters: TopicRateMeters
+  readonly #storeUse: CounterWindow
   readonly #startedMs: number
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
@@ -46,13 +46,13 @@ export class Recorder {
   #lag: LagSample | null = null
   #isMeasuringLag = false
 
-  constructor(parts: RecorderParts) {
+  constructor(parts: ActivityRecorderDeps) {
     const { engine, clock } = parts
     this.#parts = parts
-    this.#meters = new TopicMeters(clock)
-    this.#storeUse = new RecentCounts(clock, () => storeCountsOf(engine))
+    this.#meters = new TopicRateMeters(clock)
+    this.#storeUse = new CounterWindow(clock, () => storeCountsOf(engine))
     this.#startedMs = clock.monotonicMs()
-    this.events = new NodeEvents(engine.nodeId, membersOf(engine), clock.nowMs())
+    this.events = new NodeEventLog(engine.nodeId, membersOf(engine), clock.nowMs())
     this.#unsubscribe = engine.onChange(() => this.#noteMembers())
     this.#schedule(0)
   }

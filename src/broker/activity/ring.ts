@@ -95,7 +95,7 @@ interface Slot {
   lag: LagSample | null
 }
 
-export class Ring {
+export class ActivityRingBuffer {
   readonly #slots = new Map<number, Slot>()
 
   /** Returns the slot, whose lag is filled in later. */

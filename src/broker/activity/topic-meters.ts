@@ -15,7 +15,7 @@ interface Meter {
   written: { readonly records: number; readonly atMs: number } | null
 }
 
-export class TopicMeters {
+export class TopicRateMeters {
   readonly #clock: Clock
   /** Meters of the topics that have had traffic. */
   #meters = new Map<TopicId, Meter>()

@@ -20,7 +20,7 @@ import { within } from '../../engine/api/deadline.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 import { changeBrokerConfigs } from './broker-config-changes.ts'
@@ -45,7 +45,7 @@ const attemptsMax = 100
 /** Timeout of a change. Neither API has a timeout field. */
 const alterMsMax = 30_000
 
-export interface AskedChange extends NamedResource {
+export interface RequestedChange extends NamedResource {
   readonly configs: readonly {
     readonly name: string
     readonly value: string | null
@@ -64,26 +64,26 @@ interface ChangeOutcome extends NamedResource {
   readonly message: string | null
 }
 
-interface ChangeAnswer {
+interface ChangeResponse {
   readonly responses: readonly (NamedResource & { readonly errorCode: number; readonly errorMessage: string | null })[]
 }
 
 /** Applies a request's changes and builds the response. */
-export async function answerChanges<A extends AskedChange>(
+export async function handleConfigChanges<A extends RequestedChange>(
   resources: readonly A[],
   change: Change<A>,
   validateOnly: boolean,
   context: RequestContext,
-): Promise<ChangeAnswer> {
+): Promise<ChangeResponse> {
   return answerOf(await changeConfigs(resources, change, validateOnly, context))
 }
 
 /** Builds the response for a request that failed as a whole. */
-export function failChanges(resources: readonly NamedResource[], error: KafkaErrorName): ChangeAnswer {
+export function failChanges(resources: readonly NamedResource[], error: KafkaErrorName): ChangeResponse {
   return answerOf(resources.map(resource => ({ ...resource, error, message: null })))
 }
 
-function answerOf(outcomes: readonly ChangeOutcome[]): ChangeAnswer {
+function answerOf(outcomes: readonly ChangeOutcome[]): ChangeResponse {
   return {
     responses: outcomes.map(({ resourceType, resourceName, error, message }) => ({
       resourceType,
@@ -95,7 +95,7 @@ function answerOf(outcomes: readonly ChangeOutcome[]): ChangeAnswer {
 }
 
 /** Applies a request's changes and returns one outcome per resource. */
-async function changeConfigs<A extends AskedChange>(
+async function changeConfigs<A extends RequestedChange>(
   resources: readonly A[],
   change: Change<A>,
   validateOnly: boolean,
@@ -114,7 +114,7 @@ async function changeConfigs<A extends AskedChange>(
   )
 }
 
-async function changeResource<A extends AskedChange>(
+async function changeResource<A extends RequestedChange>(
   asked: A,
   change: Change<A>,
   validateOnly: boolean,
@@ -135,7 +135,7 @@ async function changeResource<A extends AskedChange>(
   return outcome === null ? tooLate : outcome.refusal
 }
 
-async function changeBroker<A extends AskedChange>(
+async function changeBroker<A extends RequestedChange>(
   asked: A,
   change: Change<A>,
   validateOnly: boolean,
@@ -146,12 +146,12 @@ async function changeBroker<A extends AskedChange>(
   if (wrongName !== null) return { refusal: wrongName }
   const broker = isClusterWide ? 'default' : asked.resourceName
   const onChanged = (before: Configs, after: Configs) =>
-    tell(context, { event: 'broker configured', broker, configs: differences(before, after) })
+    logChange(context, { event: 'broker configured', broker, configs: differences(before, after) })
   const apply = (own: Configs, rules: ConfigRules) => change(asked, own, rules)
   return { refusal: await changeBrokerConfigs({ isClusterWide, validateOnly, apply, onChanged }, context) }
 }
 
-async function changeGroup<A extends AskedChange>(
+async function changeGroup<A extends RequestedChange>(
   asked: A,
   change: Change<A>,
   validateOnly: boolean,
@@ -174,7 +174,7 @@ async function changeGroup<A extends AskedChange>(
       return 'error' in after ? after : (refusalOf(groupConfigConflict(broker, after)) ?? after)
     },
     onChanged: (before, after) =>
-      tell(context, { event: 'group configured', group, configs: differences(before, after) }),
+      logChange(context, { event: 'group configured', group, configs: differences(before, after) }),
   })
   return { refusal }
 }
@@ -184,7 +184,7 @@ const tooLate: ConfigRefusal = {
   message: 'The change timed out; it may still be applied.',
 }
 
-async function changeTopic<A extends AskedChange>(
+async function changeTopic<A extends RequestedChange>(
   asked: A,
   change: Change<A>,
   validateOnly: boolean,
@@ -224,7 +224,7 @@ async function changeTopic<A extends AskedChange>(
     if (error === 'NONE') {
       // Also drop the segments whose local replicas were deleted in the meantime.
       if (drops) await dropFromStore(topic)
-      tell(context, { event: 'topic configured', topic: topic.name, configs: differences(topic.configs, changed) })
+      logChange(context, { event: 'topic configured', topic: topic.name, configs: differences(topic.configs, changed) })
       return { refusal: null }
     }
     // If the topic was deleted meanwhile, retry by name: it may have been recreated.

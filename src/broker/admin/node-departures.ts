@@ -4,7 +4,7 @@
  */
 import type { DepartureRequest, DepartureResult } from '../../engine/api/departures.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 
 const events = {
@@ -23,6 +23,6 @@ export async function changeNode(context: RequestContext, request: DepartureRequ
   const { departures } = storage.health
   const result = await departures.change(request)
   const state = departures.stateOf(request.nodeId)
-  if (result.isChanged && state !== 'unknown') tell(context, { event: events[state], broker: request.nodeId })
+  if (result.isChanged && state !== 'unknown') logChange(context, { event: events[state], broker: request.nodeId })
   return result
 }

@@ -5,7 +5,7 @@ import { type Offset, offset } from '../../base/ids.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { errorIn, settle } from '../testing/test-broker.ts'
 import { passing, TestCluster } from '../testing/test-cluster.ts'
-import { TextDoor } from '../text/text-service.ts'
+import { TextService } from '../text/text-service.ts'
 
 async function scene(nodes = 3) {
   const all = await TestCluster.open(nodes, { 'offsets.topic.num.partitions': '3' })
@@ -141,7 +141,7 @@ test("a group's places are moved and told on any node, whoever coordinates it", 
 test('the text protocol works on any node: what one registers and puts another gets', async () => {
   const { all, door } = await scene()
   const text = (id: number) =>
-    new TextDoor({
+    new TextService({
       door: door(id),
       clock: all.clock,
       nodeId: all.node(id).storage.nodeId,

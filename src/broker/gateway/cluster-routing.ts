@@ -6,7 +6,7 @@ import type { NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { Forwarder } from '../../engine/api/forward.ts'
+import { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AbortedTransaction, AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { ProducerIds } from '../../engine/producer-ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -16,16 +16,16 @@ import { apis } from '../../wire/api-keys.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { leaderMoved } from '../../wire/moved-errors.ts'
-import { type Found, nothingFound, upToStable } from '../records/fetch-read.ts'
-import { type AskedFacts, askFacts, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
+import { nothingFound, type ReadResult, upToStable } from '../records/fetch-read.ts'
+import { askFacts, type FactsQuery, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { LocalRouting } from './local-routing.ts'
 import { nearOffsetApi } from './near-offsets.ts'
 import { coordinatorOf, errorOf, leaderOf } from './requests.ts'
 import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
-import { SequencedAppends } from './sequenced-appends.ts'
-import { TakeClient } from './take-client.ts'
+import { IdempotentAppender } from './sequenced-appends.ts'
+import { CursorClient } from './take-client.ts'
 
-export interface ClusterRoutingParts {
+export interface ClusterRoutingDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly calls: Calls
@@ -56,16 +56,16 @@ const answerMs = 10_000
 const unreadable: ReadonlySet<KafkaErrorName> = new Set([...leaderMoved, 'KAFKA_STORAGE_ERROR'])
 
 export class ClusterRouting implements Routing {
-  readonly #parts: ClusterRoutingParts
-  readonly forwarder: Forwarder
-  readonly #appends: SequencedAppends
-  readonly cursors: TakeClient
+  readonly #parts: ClusterRoutingDeps
+  readonly forwarder: RequestForwarder
+  readonly #appends: IdempotentAppender
+  readonly cursors: CursorClient
 
-  constructor(parts: ClusterRoutingParts) {
+  constructor(parts: ClusterRoutingDeps) {
     this.#parts = parts
-    this.forwarder = new Forwarder(parts)
-    this.#appends = new SequencedAppends({ ...parts, forwarder: this.forwarder })
-    this.cursors = new TakeClient({
+    this.forwarder = new RequestForwarder(parts)
+    this.#appends = new IdempotentAppender({ ...parts, forwarder: this.forwarder })
+    this.cursors = new CursorClient({
       nodeId: parts.storage.nodeId,
       boot: parts.random.bytes(6).readUIntBE(0, 6),
       incarnation: () => parts.storage.incarnation,
@@ -103,7 +103,7 @@ export class ClusterRouting implements Routing {
     return this.#appends.append(topic, index, records)
   }
 
-  async read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<Found> {
+  async read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {
     const { index } = partition
     if (!this.leads(topic, index)) return this.#readUntilAborted(topic, index, request)
     const found = await this.#parts.local.read(topic, partition, request)
@@ -116,8 +116,8 @@ export class ClusterRouting implements Routing {
    * An aborted read resolves immediately with no records. Its Fetch request still waits at the leader until it times
    * out.
    */
-  async #readUntilAborted(topic: Topic, index: number, ask: RoutedRead): Promise<Found> {
-    const { promise: aborted, resolve } = Promise.withResolvers<Found>()
+  async #readUntilAborted(topic: Topic, index: number, ask: RoutedRead): Promise<ReadResult> {
+    const { promise: aborted, resolve } = Promise.withResolvers<ReadResult>()
     const abort = () => resolve(nothingFound('NONE'))
     ask.signal.addEventListener('abort', abort, { once: true })
     try {
@@ -127,7 +127,7 @@ export class ClusterRouting implements Routing {
     }
   }
 
-  async #read(topic: Topic, index: number, ask: RoutedRead): Promise<Found> {
+  async #read(topic: Topic, index: number, ask: RoutedRead): Promise<ReadResult> {
     const { from: fetchOffset, bytesMax, waitMs: maxWaitMs } = ask
     const partitions = [{ partition: index, fetchOffset, partitionMaxBytes: bytesMax }]
     let refusal: KafkaErrorName = 'NOT_LEADER_OR_FOLLOWER'
@@ -186,7 +186,7 @@ export class ClusterRouting implements Routing {
    * Requests partition facts from the leaders, in the order of `asked`. An entry is null if this node leads the
    * partition or its leader does not respond.
    */
-  facts(asked: readonly AskedFacts[]): Promise<readonly (LeaderFacts | null)[]> {
+  facts(asked: readonly FactsQuery[]): Promise<readonly (LeaderFacts | null)[]> {
     return askFacts({ storage: this.#parts.storage, forwarder: this.forwarder }, asked)
   }
 

@@ -8,7 +8,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { startNode } from '../testing/engine-broker.ts'
 import { batchOf, settle, testBroker } from '../testing/test-broker.ts'
-import { Door } from './gateway.ts'
+import { Gateway } from './gateway.ts'
 
 const text = (value: string) => ({ value: Buffer.from(value) })
 const at = (n: number) => offset(n)
@@ -204,7 +204,7 @@ test('records that nobody can read are told of, with the way past them', async (
 test('a fault is an answer, a broken invariant is not', async () => {
   const { broker, storage, faults } = await testBroker()
   const door = broker.door('User:a')
-  assert.ok(door instanceof Door)
+  assert.ok(door instanceof Gateway)
   await door.createTopic('t')
   storage.createTopic = () => Promise.reject(new Error('a bug'))
   assert.equal((await door.createTopic('u')).error, 'UNKNOWN_SERVER_ERROR')

@@ -23,8 +23,8 @@ import type { Queues } from '../queues/api.ts'
 import type { NodeQueues } from '../queues/node-queues.ts'
 import { refuseTopic } from '../records/append.ts'
 import { decodeRecords } from '../records/decode-records.ts'
-import type { Found } from '../records/fetch-read.ts'
-import type { BrokerParts, RequestContext } from '../request/context.ts'
+import type { ReadResult } from '../records/fetch-read.ts'
+import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { type AddedRecord, type AddedRecords, addRecords } from './add-records.ts'
 import { describeGroup } from './group-view.ts'
@@ -34,11 +34,11 @@ import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
 import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
 import { delayConfig, type QueueSettings, setUpQueue } from './queue-setup.ts'
 import { timeoutMs } from './requests.ts'
-import type { FoundOffset, Marks, OffsetQuery, Routing, Voter } from './routing.ts'
-import type { Taken, Wanted } from './take-messages.ts'
+import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
+import type { TakeKind, Taken } from './take-messages.ts'
 import { createTopic, deleteTopic, type NewTopic } from './topics.ts'
 
-export interface DoorParts extends BrokerParts {
+export interface GatewayDeps extends BrokerDeps {
   /** The alternative principal name from the client's certificate, used for quotas. See `Identity`. */
   readonly alias?: string | undefined
   readonly compute: Compute
@@ -49,7 +49,7 @@ export interface DoorParts extends BrokerParts {
   readonly onFatal: (error: unknown) => void
 }
 
-export interface ReadAsk {
+export interface ReadRequest {
   readonly topic: string
   readonly partition: number
   readonly from: Offset
@@ -89,15 +89,15 @@ const registered = { 'tidelog.segment.writer': 'rotate', 'tidelog.segment.record
 const turnsMax = 10_000
 const never = new AbortController().signal
 
-export class Door {
-  readonly #parts: DoorParts
+export class Gateway {
+  readonly #parts: GatewayDeps
   readonly #principal: string
   /** Round-robin state: for each topic, the partition that received the last keyless records. */
   readonly #turns = new Map<TopicId, number>()
   #queues: Queues | null = null
-  #authorizedParts: BrokerParts | null = null
+  #authorizedParts: BrokerDeps | null = null
 
-  constructor(parts: DoorParts, principal: string) {
+  constructor(parts: GatewayDeps, principal: string) {
     this.#parts = parts
     this.#principal = principal
   }
@@ -286,7 +286,7 @@ export class Door {
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */
-  read(ask: ReadAsk): Promise<ReadDone> {
+  read(ask: ReadRequest): Promise<ReadDone> {
     return this.#attempt<ReadDone, { next: null }>(
       'read',
       async () => {
@@ -303,7 +303,7 @@ export class Door {
   }
 
   /** Like `read`, but returns the stored batches without decoding them. The caller must release them. */
-  readBatches(ask: ReadAsk): Promise<Done<{ readonly found: Found }>> {
+  readBatches(ask: ReadRequest): Promise<Done<{ readonly found: ReadResult }>> {
     return this.#attempt('read', async () => {
       const allowed = this.readable(ask.topic)
       if (allowed.error !== 'NONE') return allowed
@@ -365,12 +365,12 @@ export class Door {
    * Returns the log start offset and high watermark if this node leads the partition. Otherwise returns null; `marks`
    * gets them from the leader.
    */
-  marksHere(topic: Topic, partition: PartitionStore): Marks | null {
+  marksHere(topic: Topic, partition: PartitionStore): OffsetBounds | null {
     return this.#parts.routing.leads(topic, partition.index) ? partition : null
   }
 
-  marks(topic: Topic, partition: PartitionStore): Promise<Done<Marks>> {
-    return this.#attempt<Done<Marks>>('marks', async () => {
+  marks(topic: Topic, partition: PartitionStore): Promise<Done<OffsetBounds>> {
+    return this.#attempt<Done<OffsetBounds>>('marks', async () => {
       const { error, ...marks } = await marksOf(this.#authorizedContext(), topic, partition)
       return error === 'NONE' ? { error, ...marks } : refuse(error, `${topic.name}-${partition.index}`)
     })
@@ -428,12 +428,17 @@ export class Door {
    * Takes a group's next record from the node that holds its cursors. The caller reports through `settled` whether the
    * reply was delivered. Returns null on a standalone broker, where the text service holds the cursors.
    */
-  take(groupId: string, topic: Topic, wanted: Wanted): Promise<Taken> | null {
+  take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> | null {
     const { cursors } = this.#parts.routing
     return cursors === null ? null : this.#take(cursors, groupId, topic, wanted)
   }
 
-  async #take(cursors: NonNullable<Routing['cursors']>, groupId: string, topic: Topic, wanted: Wanted): Promise<Taken> {
+  async #take(
+    cursors: NonNullable<Routing['cursors']>,
+    groupId: string,
+    topic: Topic,
+    wanted: TakeKind,
+  ): Promise<Taken> {
     const refusal = this.refusal(accessRules.offsetCommit, groupId)
     if (refusal !== null) return { is: 'refused', refusal }
     const found = this.#topic(topicRules.read, topic.name)
@@ -479,7 +484,7 @@ export class Door {
     return this.#parts.routing.append(topic, partition, dated, nowMs)
   }
 
-  async #read(topic: Topic, partition: PartitionStore, ask: ReadAsk): Promise<ReadDone> {
+  async #read(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadDone> {
     const found = await this.#find(topic, partition, ask)
     try {
       if (found.error !== 'NONE') {
@@ -516,7 +521,7 @@ export class Door {
    * Gateway clients treat an empty result as the end of the log. So a read that is empty below the high watermark is
    * retried until the object store has delivered the records, whichever node reads them.
    */
-  async #find(topic: Topic, partition: PartitionStore, ask: ReadAsk): Promise<Found> {
+  async #find(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadResult> {
     const { clock, routing } = this.#parts
     const { from, waitMs = 0, isCommitted = false, signal = never } = ask
     const request = { from, bytesMax: this.#bytesMax(ask), waitMs, isCommitted, signal }
@@ -542,7 +547,7 @@ export class Door {
     return (await this.#parts.routing.isSureOf(topic)) ? null : unsure
   }
 
-  #bytesMax({ bytesMax = bytesMaxDefault }: ReadAsk): number {
+  #bytesMax({ bytesMax = bytesMaxDefault }: ReadRequest): number {
     return Math.min(bytesMax, this.#parts.configs.settings.fetchBytesMax)
   }
 
@@ -566,7 +571,7 @@ export class Door {
   }
 
   /** Builds the request context for calling a Kafka handler, with a placeholder connection. */
-  #context(parts: BrokerParts = this.#parts): RequestContext {
+  #context(parts: BrokerDeps = this.#parts): RequestContext {
     const { clock } = this.#parts
     return {
       connection: {

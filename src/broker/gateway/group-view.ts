@@ -4,7 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
@@ -22,8 +22,8 @@ import {
   struct,
   tagged,
 } from '../../wire/messages/schema.ts'
-import type { LookUps } from '../records/record-times.ts'
-import type { BrokerParts, RequestContext } from '../request/context.ts'
+import type { LookupBudget } from '../records/record-times.ts'
+import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { errorOf, forwardToCoordinator } from './requests.ts'
 
 export interface GroupView {
@@ -56,7 +56,7 @@ export interface GroupSummary {
 
 export interface GroupBounds {
   readonly offsetsMax: number
-  readonly lookUps: LookUps
+  readonly lookUps: LookupBudget
 }
 
 const request = message({
@@ -104,8 +104,8 @@ export const viewGroupApi = peerApi('ViewGroup', request, response)
 
 /** Requests a group's view from its coordinator. Returns null if the coordinator does not respond. */
 export function viewGroup(
-  forwarder: Forwarder,
-  deps: Pick<BrokerParts, 'groups' | 'storage'>,
+  forwarder: RequestForwarder,
+  deps: Pick<BrokerDeps, 'groups' | 'storage'>,
   body: Body<typeof request>,
 ): Promise<Body<typeof response> | null> {
   return forwardToCoordinator(forwarder, deps, body.groupId, { api: viewGroupApi, body }, whole => [whole])

@@ -3,12 +3,12 @@
  * node's own view is used.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { array, int16, int32, int64, message, struct, uuid } from '../../wire/messages/schema.ts'
-import type { RecordTimes } from '../records/record-times.ts'
+import type { RecordTimestampCache } from '../records/record-times.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
 /** The displayed state of a partition, whichever node leads it. */
@@ -39,7 +39,7 @@ export interface LeaderFacts {
 /** Older releases take every negative time as unknown. */
 export const nothingToRead = -2
 
-export interface AskedFacts {
+export interface FactsQuery {
   readonly partition: PartitionStore
   /** Requests the timestamp of the first record at or after this offset. -1 requests no timestamp. */
   readonly timeOf: number
@@ -67,7 +67,7 @@ const unknown = { start: -1, end: -1, bytes: 0, openBytes: 0, newestMs: -1, writ
 const waitMs = 1_500
 const perRequestMax = 10_000
 
-export function factsHandler(storage: Storage, times: RecordTimes): Handler {
+export function factsHandler(storage: Storage, times: RecordTimestampCache): Handler {
   return handler({
     api: factsApi,
     async handle({ partitions }) {
@@ -104,8 +104,8 @@ export function factsHandler(storage: Storage, times: RecordTimes): Handler {
  * or its leader does not respond.
  */
 export async function askFacts(
-  { storage, forwarder }: { readonly storage: Storage; readonly forwarder: Forwarder },
-  asked: readonly AskedFacts[],
+  { storage, forwarder }: { readonly storage: Storage; readonly forwarder: RequestForwarder },
+  asked: readonly FactsQuery[],
 ): Promise<readonly (LeaderFacts | null)[]> {
   const facts: (LeaderFacts | null)[] = asked.map(() => null)
   const byLeader = new Map<NodeId, number[]>()
@@ -121,7 +121,7 @@ export async function askFacts(
       for (let from = 0; from < places.length; from += perRequestMax) {
         const some = places.slice(from, from + perRequestMax)
         const partitions = some.map(i => {
-          const { partition, timeOf } = asked[i] as AskedFacts
+          const { partition, timeOf } = asked[i] as FactsQuery
           return { topicId: partition.topicId, index: partition.index, timeOf }
         })
         const answer = await forwarder.askNode(leader, factsApi, { partitions }, waitMs)

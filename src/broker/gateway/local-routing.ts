@@ -5,12 +5,12 @@ import type { AppendOutcome, PartitionStore, Topic } from '../../engine/api/stor
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { appendBatch, rulesOf, timedOutAppend } from '../records/append.ts'
-import { type Found, readInOrder, upToStable, wantedFrom } from '../records/fetch-read.ts'
-import type { BrokerParts } from '../request/context.ts'
+import { type ReadResult, readInOrder, upToStable, wantedFrom } from '../records/fetch-read.ts'
+import type { BrokerDeps } from '../request/context.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
 
-export type LocalRoutingParts = Pick<BrokerParts, 'storage' | 'clock' | 'groups' | 'fetchWaits'>
+export type LocalRoutingDeps = Pick<BrokerDeps, 'storage' | 'clock' | 'groups' | 'fetchWaits'>
 
 /** Timeout of an append. An append that times out may still become durable later. */
 const produceWaitMs = 30_000
@@ -19,9 +19,9 @@ const nothingChanged: ReadonlySet<number> = new Set()
 export class LocalRouting implements Routing {
   readonly forwarder = null
   readonly cursors = null
-  readonly #parts: LocalRoutingParts
+  readonly #parts: LocalRoutingDeps
 
-  constructor(parts: LocalRoutingParts) {
+  constructor(parts: LocalRoutingDeps) {
     this.#parts = parts
   }
 
@@ -46,7 +46,7 @@ export class LocalRouting implements Routing {
     return (await within(this.#parts.clock, produceWaitMs, appending)) ?? timedOutAppend
   }
 
-  async read(_topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<Found> {
+  async read(_topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {
     const found = await this.#readOrWait(partition, request)
     return request.isCommitted ? upToStable(found) : found
   }
@@ -55,15 +55,15 @@ export class LocalRouting implements Routing {
   async #readOrWait(
     partition: PartitionStore,
     { from, bytesMax, waitMs, isCommitted, signal }: RoutedRead,
-  ): Promise<Found> {
+  ): Promise<ReadResult> {
     const wanted = [wantedFrom(partition, from, bytesMax, { isCommitted })]
     const found = await readInOrder(wanted, bytesMax, nothingChanged)
-    const first = found[0] as Found
+    const first = found[0] as ReadResult
     const isToldNow = first.error !== 'NONE' || first.records.length > 0 || first.isLate === true
     if (isToldNow || waitMs <= 0 || signal.aborted) return first
     const changed = await this.#parts.fetchWaits.until({ wanted, found, bytesMissing: 1, waitMs, signal })
     if (signal.aborted || changed.size === 0) return first
-    return (await readInOrder(wanted, bytesMax, changed))[0] as Found
+    return (await readInOrder(wanted, bytesMax, changed))[0] as ReadResult
   }
 
   async offsetNear(_topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset> {

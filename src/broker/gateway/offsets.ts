@@ -10,7 +10,7 @@ import { offsetCommit } from '../handlers/offset-commit.ts'
 import { unconfirmedOffsetFetch } from '../handlers/offset-fetch.ts'
 import type { RequestContext } from '../request/context.ts'
 import { askCoordinator, askLeaders, errorOf, timeoutMs } from './requests.ts'
-import type { FoundOffset, Marks } from './routing.ts'
+import type { FoundOffset, OffsetBounds } from './routing.ts'
 
 /** A number is a time in ms since 1970. */
 export type ExactQuery = 'earliest' | 'latest' | number
@@ -52,7 +52,7 @@ export async function marksOf(
   context: RequestContext,
   topic: Topic,
   partition: PartitionStore,
-): Promise<{ readonly error: KafkaErrorName } & Marks> {
+): Promise<{ readonly error: KafkaErrorName } & OffsetBounds> {
   const [first, last] = await Promise.all([
     offsetAt(context, topic, partition, 'earliest'),
     offsetAt(context, topic, partition, 'latest'),

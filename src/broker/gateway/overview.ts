@@ -19,8 +19,8 @@ import { accessRules, topicRules } from '../access/api-permissions.ts'
 import { type ConfigSource, describeTopicConfigs } from '../admin/described-configs.ts'
 import type { NodeQueues } from '../queues/node-queues.ts'
 import { queueTroubleApi, troubleNotes } from '../queues/trouble.ts'
-import type { LookUps, RecordTimes } from '../records/record-times.ts'
-import type { BrokerParts } from '../request/context.ts'
+import type { LookupBudget, RecordTimestampCache } from '../records/record-times.ts'
+import type { BrokerDeps } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { storageNodeCount } from '../request/replica-placement.ts'
 import type { ClusterRouting } from './cluster-routing.ts'
@@ -42,19 +42,19 @@ export interface TopicConfig {
   readonly source: 'topic' | 'broker' | 'default'
 }
 
-export interface OverviewParts extends BrokerParts {
+export interface BrokerOverviewDeps extends BrokerDeps {
   readonly routing: Routing
   readonly nodeQueues: Pick<NodeQueues, 'loaded' | 'serviceFor'>
   /** Reaches the groups and partitions of other nodes; null on a standalone node. */
   readonly cluster: ClusterRouting | null
 }
 
-export class Overview {
-  readonly #parts: OverviewParts
-  readonly #times: RecordTimes
+export class BrokerOverview {
+  readonly #parts: BrokerOverviewDeps
+  readonly #times: RecordTimestampCache
   readonly #principal: string
 
-  constructor(parts: OverviewParts, times: RecordTimes, principal: string) {
+  constructor(parts: BrokerOverviewDeps, times: RecordTimestampCache, principal: string) {
     this.#parts = parts
     this.#times = times
     this.#principal = principal
@@ -194,7 +194,7 @@ export class Overview {
    * Requests the facts of partitions that other nodes lead. Record timestamps that are already cached are not
    * requested.
    */
-  async #factsOf(placed: readonly Placed[], lookUps: LookUps): Promise<readonly (LeaderFacts | null)[]> {
+  async #factsOf(placed: readonly Placed[], lookUps: LookupBudget): Promise<readonly (LeaderFacts | null)[]> {
     const { cluster, storage } = this.#parts
     if (cluster === null) return []
     const asked = placed.map(({ store, committed }) => {
@@ -214,7 +214,7 @@ export class Overview {
     return facts
   }
 
-  async #behind({ store, committed }: Placed, facts: LeaderFacts | null, lookUps: LookUps): Promise<GroupOffset> {
+  async #behind({ store, committed }: Placed, facts: LeaderFacts | null, lookUps: LookupBudget): Promise<GroupOffset> {
     const { topic, partition, value } = committed
     const { offset, metadata } = value
     const view = viewOf(store, facts)
@@ -241,7 +241,7 @@ export class Overview {
 }
 
 /** Handles other nodes' requests for a group that this node coordinates. */
-export function viewGroupHandler(overview: Overview): Handler {
+export function viewGroupHandler(overview: BrokerOverview): Handler {
   const nothing = { state: 'Dead', protocolType: '', protocol: '', members: [], offsets: [], leftOut: 0 }
   return handler({
     api: viewGroupApi,

@@ -1,6 +1,6 @@
 /** The counts of a queue, summed over the partitions of its topic. */
 import type { Outcome, QueueCounts, QueueDescription } from '../queues/api.ts'
-import type { Door } from './gateway.ts'
+import type { Gateway } from './gateway.ts'
 
 export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders'>
 
@@ -28,7 +28,7 @@ const unknown: ShownCounts = {
 }
 
 /** Fails if a partition does not respond: a sum without it would look like fewer jobs. */
-export async function countQueue(gateway: Door, groupId: string, topic: string): Promise<Counted> {
+export async function countQueue(gateway: Gateway, groupId: string, topic: string): Promise<Counted> {
   const described = await gateway.queues.describe(groupId, topic)
   if (described.error !== 'NONE' && described.error !== 'GROUP_ID_NOT_FOUND') return described
   const hasBegun = described.error === 'NONE' && described.hasBegun
@@ -86,7 +86,7 @@ function totalsOf(all: readonly QueueCounts[]): QueueTotals {
  * Counts every record as ready, for a cluster that has never used a queue. A query must not raise the cluster's feature
  * level.
  */
-async function countRecords(gateway: Door, name: string): Promise<Counted> {
+async function countRecords(gateway: Gateway, name: string): Promise<Counted> {
   const found = gateway.topic(name)
   if (found.error !== 'NONE') return found
   let ready = 0

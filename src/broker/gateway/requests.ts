@@ -3,14 +3,14 @@
  * send them to. Another node trusts this one, so the caller's ACLs must be checked before a request is sent on.
  */
 import { type NodeId, noTopicId, type TopicId, topicIdText } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
-import type { BrokerParts, RequestContext } from '../request/context.ts'
+import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import type { Handler } from '../request/handler.ts'
 import { type Done, denied, type Refused, unknownTopic } from './outcomes.ts'
@@ -32,7 +32,7 @@ export interface KafkaRequest<A extends Api> {
 }
 
 type ForwardedRequest<A extends Api> = Omit<KafkaRequest<A>, 'handler'>
-type CoordinatorDeps = Pick<BrokerParts, 'groups' | 'storage'>
+type CoordinatorDeps = Pick<BrokerDeps, 'groups' | 'storage'>
 
 export interface Coded {
   /** A handler may leave out NONE. */
@@ -62,7 +62,7 @@ export function askCoordinator<A extends Api>(
 
 /** As `askCoordinator`, for requests that only the nodes of a cluster send. */
 export function forwardToCoordinator<A extends Api>(
-  forwarder: Forwarder,
+  forwarder: RequestForwarder,
   deps: CoordinatorDeps,
   groupId: string,
   request: ForwardedRequest<A>,
@@ -96,7 +96,7 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
 
 /** Also if the leader or coordinator is this node: the forwarder repeats the request when it moves. */
 async function forward<A extends Api>(
-  forwarder: Forwarder,
+  forwarder: RequestForwarder,
   { api, body }: ForwardedRequest<A>,
   leader: () => NodeId,
   hasMoved: (response: Draft<A['response']>) => boolean,

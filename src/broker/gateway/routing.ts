@@ -3,13 +3,13 @@
  * standalone node, `cluster-routing.ts` in a cluster. The gateway has authorized the request and found its topic before.
  */
 import type { Offset } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, PartitionStore, QuorumMember, Topic } from '../../engine/api/storage.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Found } from '../records/fetch-read.ts'
+import type { ReadResult } from '../records/fetch-read.ts'
 import type { PartitionView } from './leader-offsets.ts'
-import type { TakeClient } from './take-client.ts'
+import type { CursorClient } from './take-client.ts'
 
 export interface Routing {
   /** Whether this node leads the partition and its view of the offsets is current. */
@@ -26,7 +26,7 @@ export interface Routing {
     records: readonly RecordDraft[],
     nowMs: number,
   ): Promise<AppendOutcome>
-  read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<Found>
+  read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult>
   /** `PartitionStore.offsetNearTime` at the leader; null if the leader cannot be asked for it. */
   offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null>
   /** Returns the leaders' views of the partitions, in the given order. */
@@ -34,9 +34,9 @@ export interface Routing {
   /** The metadata quorum as the controller knows it; null if the controller does not respond. */
   voters(): Promise<readonly Voter[] | null>
   /** Sends requests about offsets and groups to their leader or coordinator. Null: this node handles them all (`requests.ts`). */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
   /** Reaches the text protocol's cursors at a group's coordinator. Null on a standalone node, whose text service keeps them itself. */
-  readonly cursors: Pick<TakeClient, 'take'> | null
+  readonly cursors: Pick<CursorClient, 'take'> | null
 }
 
 export interface RoutedRead {
@@ -60,4 +60,4 @@ export interface FoundOffset {
 /** A member of the metadata quorum. Unknown values are -1. */
 export type Voter = Pick<QuorumMember, 'nodeId' | 'logEndOffset' | 'lastFetchMs'>
 
-export type Marks = Pick<PartitionStore, 'logStartOffset' | 'highWatermark'>
+export type OffsetBounds = Pick<PartitionStore, 'logStartOffset' | 'highWatermark'>

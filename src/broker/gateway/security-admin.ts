@@ -2,7 +2,7 @@
 import { mechanismNumbers } from '../../cluster/security-state.ts'
 import type { Random } from '../../io/random.ts'
 import { type Acl, operations, resourceTypes } from '../../security/acl.ts'
-import { AclIndex, type Question } from '../../security/acl-index.ts'
+import { AclIndex, type AuthorizationRequest } from '../../security/acl-index.ts'
 import { principalOf } from '../../security/principal.ts'
 import { iterationsOfNew, type ScramMechanism, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -10,10 +10,10 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { AlterUserScramCredentialsRequest } from '../../wire/messages/alter-user-scram-credentials.ts'
 import type { Decision } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules, clusterResource } from '../access/api-permissions.ts'
-import { createAcls, deleteAcls, whyNoAcl } from '../handlers/acls.ts'
+import { aclProblem, createAcls, deleteAcls } from '../handlers/acls.ts'
 import { alterUserScramCredentials } from '../handlers/scram-credentials.ts'
 import type { RequestContext } from '../request/context.ts'
-import type { Door } from './gateway.ts'
+import type { Gateway } from './gateway.ts'
 import type { Done, Refused } from './outcomes.ts'
 import { handleHere } from './requests.ts'
 
@@ -29,7 +29,7 @@ export interface AclChange {
 }
 
 /** Runs `work` on current metadata, if the client has the permission on the cluster. */
-function asAdmin<T>(gateway: Door, rule: AccessRule, work: (context: RequestContext) => Done<T> | Promise<Done<T>>) {
+function asAdmin<T>(gateway: Gateway, rule: AccessRule, work: (context: RequestContext) => Done<T> | Promise<Done<T>>) {
   return gateway.withContext<Done<T>>('users and ACLs', async context => {
     const refusal = gateway.refusal(rule, clusterResource)
     if (refusal !== null) return refusal
@@ -39,7 +39,7 @@ function asAdmin<T>(gateway: Door, rule: AccessRule, work: (context: RequestCont
 }
 
 /** Lists the users, sorted by name. */
-export function listUsers(gateway: Door): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
+export function listUsers(gateway: Gateway): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
   return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ parts: { storage, acls } }) => {
     const users = [...storage.security.state.users].map(([name, { credentials }]) => ({
       name,
@@ -52,7 +52,7 @@ export function listUsers(gateway: Door): Promise<Done<{ readonly users: readonl
 
 /** Creates a user if `isNew`, and otherwise changes the password of one that exists. */
 export function setPassword(
-  gateway: Door,
+  gateway: Gateway,
   { name, password, isNew }: { readonly name: string; readonly password: string; readonly isNew: boolean },
   random: Random,
 ): Promise<Done> {
@@ -70,7 +70,7 @@ export function setPassword(
   })
 }
 
-export function deleteUser(gateway: Door, name: string): Promise<Done> {
+export function deleteUser(gateway: Gateway, name: string): Promise<Done> {
   return asAdmin(gateway, accessRules.alterUserScramCredentials, context => {
     const user = context.parts.storage.security.state.users.get(name)
     if (user === undefined) return unknownUser(name)
@@ -90,7 +90,7 @@ const unknownUser = (name: string): Refused => ({ error: 'RESOURCE_NOT_FOUND', m
 
 /** Lists the ACLs in order of creation. */
 export function listAcls(
-  gateway: Door,
+  gateway: Gateway,
 ): Promise<Done<{ readonly acls: readonly Acl[]; readonly isOn: boolean; readonly isOpenWithoutAcls: boolean }>> {
   return asAdmin(gateway, accessRules.describeAcls, ({ parts: { storage, acls, configs } }) => ({
     error: 'NONE',
@@ -101,9 +101,9 @@ export function listAcls(
 }
 
 /** Adds all the ACLs, or none of them. */
-export function addAcls(gateway: Door, acls: readonly Acl[]): Promise<Done> {
+export function addAcls(gateway: Gateway, acls: readonly Acl[]): Promise<Done> {
   return asAdmin(gateway, accessRules.createAcls, async context => {
-    const invalid = acls.map(whyNoAcl).find(why => why !== null)
+    const invalid = acls.map(aclProblem).find(why => why !== null)
     if (invalid !== undefined) return { error: 'INVALID_REQUEST', message: invalid }
     const creations = acls.map(({ patternType, permission, ...rest }) => ({
       ...rest,
@@ -116,7 +116,7 @@ export function addAcls(gateway: Door, acls: readonly Acl[]): Promise<Done> {
 }
 
 /** Removes the ACLs and returns how many of them existed. */
-export function removeAcls(gateway: Door, acls: readonly Acl[]): Promise<Done<{ readonly count: number }>> {
+export function removeAcls(gateway: Gateway, acls: readonly Acl[]): Promise<Done<{ readonly count: number }>> {
   return asAdmin(gateway, accessRules.deleteAcls, async context => {
     const filters = acls.map(acl => ({
       resourceTypeFilter: acl.resourceType,
@@ -137,7 +137,10 @@ export function removeAcls(gateway: Door, acls: readonly Acl[]): Promise<Done<{ 
   })
 }
 
-export function explainAccess(gateway: Door, question: Question): Promise<Done<{ readonly decision: Decision }>> {
+export function explainAccess(
+  gateway: Gateway,
+  question: AuthorizationRequest,
+): Promise<Done<{ readonly decision: Decision }>> {
   return asAdmin(gateway, accessRules.describeAcls, ({ parts }) => ({
     error: 'NONE',
     decision: parts.acls.explain(question),
@@ -146,8 +149,8 @@ export function explainAccess(gateway: Door, question: Question): Promise<Done<{
 
 /** The operations on the cluster that `client` has now, and would not have after the change. */
 export function lostByChange(
-  gateway: Door,
-  client: Pick<Question, 'principal' | 'alias' | 'host'>,
+  gateway: Gateway,
+  client: Pick<AuthorizationRequest, 'principal' | 'alias' | 'host'>,
   { additions, removals }: AclChange,
 ): Promise<Done<{ readonly lost: readonly ('DESCRIBE' | 'ALTER')[] }>> {
   return asAdmin(gateway, accessRules.describeAcls, ({ parts: { storage, acls } }) => {

@@ -12,7 +12,7 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, Storage, Topic } from '../../engine/api/storage.ts'
 import type { ProducerIds } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -22,14 +22,14 @@ import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { leaderMoved } from '../../wire/moved-errors.ts'
 import { timedOutAppend } from '../records/append.ts'
 
-export interface SequencedAppendsParts {
+export interface IdempotentAppenderDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly producerIds: ProducerIds
-  readonly forwarder: Forwarder
+  readonly forwarder: RequestForwarder
 }
 
-interface Ask {
+interface PendingAppend {
   readonly records: readonly RecordDraft[]
   readonly bytes: number
   readonly resolve: (outcome: AppendOutcome) => void
@@ -39,7 +39,7 @@ interface Ask {
 interface Lane {
   readonly topicId: TopicId
   readonly index: number
-  readonly asks: Ask[]
+  readonly asks: PendingAppend[]
   producer: { readonly id: number; sequence: number } | null
   isRunning: boolean
 }
@@ -85,13 +85,13 @@ const leaderless: AppendOutcome = {
   message: 'No leader of this partition answers; the records may be written all the same.',
 }
 
-export class SequencedAppends {
-  readonly #parts: SequencedAppendsParts
+export class IdempotentAppender {
+  readonly #parts: IdempotentAppenderDeps
   /** Lanes by topic and partition, least recently used first. */
   readonly #lanes = new Map<string, Lane>()
   #waitingBytes = 0
 
-  constructor(parts: SequencedAppendsParts) {
+  constructor(parts: IdempotentAppenderDeps) {
     this.#parts = parts
   }
 
@@ -139,7 +139,7 @@ export class SequencedAppends {
     lane.isRunning = false
   }
 
-  #takeSome({ asks, topicId }: Lane): readonly Ask[] {
+  #takeSome({ asks, topicId }: Lane): readonly PendingAppend[] {
     const maxMessageBytes = this.#parts.storage.topicById(topicId)?.settings.maxMessageBytes ?? batchBytesMax
     const bytesMax = Math.min(batchBytesMax, maxMessageBytes)
     let bytes = 0
@@ -156,7 +156,7 @@ export class SequencedAppends {
     return some
   }
 
-  async #appendTogether(lane: Lane, asks: readonly Ask[]): Promise<void> {
+  async #appendTogether(lane: Lane, asks: readonly PendingAppend[]): Promise<void> {
     const records = asks.flatMap(ask => ask.records)
     const outcome = await this.#send(lane, records)
     if (outcome.error !== 'NONE' && asks.length > 1 && faultsOfOne.has(outcome.error)) {

@@ -4,21 +4,21 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { Refused } from './outcomes.ts'
-import { outcomeKinds, settleApi, type Taken, takeApi, type Wanted, wantedKinds } from './take-messages.ts'
+import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'
 
-export interface TakeClientParts {
+export interface CursorClientDeps {
   readonly nodeId: NodeId
   /** A random id that distinguishes this process from other runs of the same node. */
   readonly boot: number
   readonly incarnation: () => number
   readonly clock: Clock
-  readonly forwarder: Forwarder
+  readonly forwarder: RequestForwarder
   readonly isUp: (nodeId: NodeId) => boolean
   readonly coordinatorOf: (groupId: string) => NodeId
 }
@@ -42,18 +42,18 @@ const closeMsMax = 2_000
 const settledMax = 1_000
 const waitingMax = 100_000
 
-export class TakeClient {
-  readonly #parts: TakeClientParts
+export class CursorClient {
+  readonly #parts: CursorClientDeps
   #number = 0
   /** Queued reports by coordinator node. An entry exists while `#tell` is running for that node. */
   readonly #settled = new Map<NodeId, Settled[]>()
   readonly #telling = new Set<Promise<void>>()
 
-  constructor(parts: TakeClientParts) {
+  constructor(parts: CursorClientDeps) {
     this.#parts = parts
   }
 
-  async take(groupId: string, topic: Topic, wanted: Wanted): Promise<Taken> {
+  async take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> {
     const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#parts
     let number = ++this.#number
     let asked: NodeId | null = null

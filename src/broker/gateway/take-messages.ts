@@ -90,7 +90,7 @@ export const outcomeKinds = ['refused', 'text', 'passed', 'nothing', 'no text', 
  * `GET` wants a record that is text, and `SKIP` one that is not. A stopping node sends 'nothing' to make the next
  * coordinator take over.
  */
-export type Wanted = 'text' | 'no text' | 'nothing'
+export type TakeKind = 'text' | 'no text' | 'nothing'
 
 export type Taken =
   | { readonly is: 'text'; readonly text: string; readonly settled: (isSent: boolean) => void }

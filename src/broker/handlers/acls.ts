@@ -44,7 +44,7 @@ export const createAcls = handler({
     if (refusal !== null) return { results: creations.map(() => refusal) }
     const asked = creations.map(({ resourcePatternType: patternType, permissionType: permission, ...rest }) => {
       const acl = { ...rest, patternType, permission }
-      return { acl, problem: whyNoAcl(acl) }
+      return { acl, problem: aclProblem(acl) }
     })
     const additions = asked.filter(({ problem }) => problem === null).map(({ acl }) => acl)
     const done =
@@ -161,7 +161,7 @@ const nameCharsMax = 32_767
  * Validates an ACL. Returns the error message, mostly in Apache Kafka's wording, or null if it is valid. An ACL that
  * can never match is still valid.
  */
-export function whyNoAcl(acl: Acl): string | null {
+export function aclProblem(acl: Acl): string | null {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   if (!isOneOf(resourceTypes, resourceType)) return 'Invalid resourceType'
   if (patternType !== patternTypes.LITERAL && patternType !== patternTypes.PREFIXED) return 'Invalid patternType'

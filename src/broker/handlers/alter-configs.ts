@@ -6,7 +6,7 @@
 
 import { apis } from '../../wire/api-keys.ts'
 import type { AlterConfigsRequest, AlterConfigsResponse } from '../../wire/messages/alter-configs.ts'
-import { type AskedChange, answerChanges, type Change, failChanges } from '../admin/config-changes.ts'
+import { type Change, failChanges, handleConfigChanges, type RequestedChange } from '../admin/config-changes.ts'
 import { invalid, topicsAmong } from '../admin/config-resources.ts'
 import { handler } from '../request/handler.ts'
 
@@ -16,12 +16,12 @@ export const alterConfigs = handler({
   topicsOf: ({ resources }: AlterConfigsRequest) => topicsAmong(resources),
 
   handle: ({ resources, validateOnly }: AlterConfigsRequest, context): Promise<AlterConfigsResponse> =>
-    answerChanges(resources, replace, validateOnly, context),
+    handleConfigChanges(resources, replace, validateOnly, context),
 
   failed: ({ resources }: AlterConfigsRequest, error): AlterConfigsResponse => failChanges(resources, error),
 })
 
-const replace: Change<AskedChange> = ({ configs }, _, rules) => {
+const replace: Change<RequestedChange> = ({ configs }, _, rules) => {
   const empty = configs.find(({ value }) => value === null)
   if (empty !== undefined) return invalid(`The config ${empty.name.slice(0, 100)} has no value.`)
   const replaced = new Map<string, string>()

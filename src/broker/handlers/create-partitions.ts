@@ -13,7 +13,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { CreatePartitionsRequest, CreatePartitionsResponse } from '../../wire/messages/create-partitions.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -32,7 +32,7 @@ export const createPartitions = handler({
   topicsOf: ({ topics }: CreatePartitionsRequest) => topics,
 
   async handle(request: CreatePartitionsRequest, context): Promise<CreatePartitionsResponse> {
-    const check = new Checks(context, repeated(request.topics.map(({ name }) => name)))
+    const check = new CreatePartitionsValidator(context, repeated(request.topics.map(({ name }) => name)))
     const outcomes: (GrowOutcome | Promise<GrowOutcome>)[] = []
     const asked = [...new Map(request.topics.map(topic => [topic.name, topic])).values()]
     for (const { name, count, assignments } of asked) {
@@ -76,12 +76,12 @@ async function growWhole(
     total,
     assignments === null ? undefined : assignmentsOf(assignments),
   )
-  if (outcome.error === 'NONE') tell(context, { event: 'topic grown', topic: topic.name, from, partitions: total })
+  if (outcome.error === 'NONE') logChange(context, { event: 'topic grown', topic: topic.name, from, partitions: total })
   return outcome
 }
 
 /** Validates the topics of one CreatePartitions request. */
-class Checks {
+class CreatePartitionsValidator {
   readonly #context: RequestContext
   readonly #twice: ReadonlySet<string>
   #added = 0

@@ -17,7 +17,7 @@ import type { CreateTopicsRequest, CreateTopicsResponse } from '../../wire/messa
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { describeTopicConfigs } from '../admin/described-configs.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
-import { tellOfMade } from '../request/audit.ts'
+import { logTopicCreation } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import {
@@ -28,7 +28,7 @@ import {
   storageNodeCount,
 } from '../request/replica-placement.ts'
 import { changeMsWithin } from '../request/timeouts.ts'
-import { alreadyExists, NewNames } from '../request/topic-creation.ts'
+import { alreadyExists, TopicNameValidator } from '../request/topic-creation.ts'
 
 type AskedTopic = CreateTopicsRequest['topics'][number]
 type TopicAnswer = CreateTopicsResponse['topics'][number]
@@ -41,18 +41,18 @@ const partitionsPerRequestMax = 10_000
 export const createTopics = handler({
   api: apis.createTopics,
 
-  handle: createAskedTopics,
+  handle: createRequestedTopics,
 
   failed: (request: CreateTopicsRequest, error): CreateTopicsResponse => ({
     topics: request.topics.map(({ name }) => ({ ...noDetails, name, errorCode: kafkaErrors[error] })),
   }),
 })
 
-export async function createAskedTopics(
+export async function createRequestedTopics(
   request: CreateTopicsRequest,
   context: RequestContext,
 ): Promise<CreateTopicsResponse> {
-  const check = new Checks(context, repeated(request.topics.map(({ name }) => name)))
+  const check = new CreateTopicsValidator(context, repeated(request.topics.map(({ name }) => name)))
   const answers: (TopicAnswer | Promise<TopicAnswer>)[] = []
   for (const asked of new Map(request.topics.map(topic => [topic.name, topic])).values()) {
     const checked = check.topic(asked)
@@ -67,7 +67,11 @@ export async function createAskedTopics(
 
 async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext): Promise<TopicAnswer> {
   const { clock, topicMaker } = context.parts
-  const outcome = await within(clock, changeMsWithin(context, timeoutMs), topicMaker.create(spec, tellOfMade(context)))
+  const outcome = await within(
+    clock,
+    changeMsWithin(context, timeoutMs),
+    topicMaker.create(spec, logTopicCreation(context)),
+  )
   if (outcome === null) {
     return refused(spec.name, refuse('REQUEST_TIMED_OUT', 'Creating the topic timed out; it may still be created.'))
   }
@@ -75,16 +79,16 @@ async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext)
 }
 
 /** Validates the topics of one CreateTopics request. */
-class Checks {
+class CreateTopicsValidator {
   readonly #context: RequestContext
   readonly #twice: ReadonlySet<string>
-  readonly #newNames: NewNames
+  readonly #newNames: TopicNameValidator
   #partitions = 0
 
   constructor(context: RequestContext, twice: ReadonlySet<string>) {
     this.#context = context
     this.#twice = twice
-    this.#newNames = new NewNames(context.parts.storage)
+    this.#newNames = new TopicNameValidator(context.parts.storage)
   }
 
   topic(asked: AskedTopic): Checked<TopicSpec> {

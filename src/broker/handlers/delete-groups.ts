@@ -7,7 +7,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DeleteGroupsRequest, DeleteGroupsResponse } from '../../wire/messages/delete-groups.ts'
 import { accessRules } from '../access/api-permissions.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
@@ -32,6 +32,6 @@ async function deleteGroup(groupId: string, context: RequestContext): Promise<Ka
   const rule = accessRules.deleteGroups
   if (!parts.access.check(principal, rule, groupId)) return rule.refusal
   const { error, offsets = 0 } = await parts.queueStore.deleteGroup(groupId)
-  if (error === 'NONE') tell(context, { event: 'group deleted', group: groupId, offsets })
+  if (error === 'NONE') logChange(context, { event: 'group deleted', group: groupId, offsets })
   return error
 }

@@ -11,7 +11,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DeleteRecordsRequest, DeleteRecordsResponse } from '../../wire/messages/delete-records.ts'
 import { accessRules } from '../access/api-permissions.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -97,7 +97,7 @@ async function cut(topic: string, partition: PartitionStore, before: Offset, con
   const outcome = await partition.deleteRecords(before)
   const records = outcome.logStartOffset - former
   if (outcome.error === 'NONE' && records > 0) {
-    tell(context, { event: 'records deleted', topic, partition: index, records, start: outcome.logStartOffset })
+    logChange(context, { event: 'records deleted', topic, partition: index, records, start: outcome.logStartOffset })
   }
   return outcome
 }

@@ -14,7 +14,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../wire/messages/delete-topics.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -83,7 +83,7 @@ async function removeWhole({ id, name, partitions }: Topic, context: RequestCont
   const error = await storage.deleteTopic(id)
   if (error !== 'NONE') return error
   groups.topicDeleted(name, id)
-  tell(context, { event: 'topic deleted', topic: name, partitions: partitions.length, records, bytes })
+  logChange(context, { event: 'topic deleted', topic: name, partitions: partitions.length, records, bytes })
   return error
 }
 

@@ -15,7 +15,7 @@ import type {
   DescribeShareGroupOffsetsResponse,
 } from '../../wire/messages/share-group-offsets.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
-import type { BrokerParts, RequestContext } from '../request/context.ts'
+import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
 type AskedGroup = DescribeShareGroupOffsetsRequest['groups'][number]
@@ -64,7 +64,7 @@ async function describe({ groupId, topics }: AskedGroup, context: RequestContext
 }
 
 async function readGroup<T>(
-  { groups }: BrokerParts,
+  { groups }: BrokerDeps,
   groupId: string,
   read: (group: ShareGroup | null) => T[],
 ): Promise<T[] | KafkaErrorName> {
@@ -74,7 +74,7 @@ async function readGroup<T>(
 }
 
 /** Returns all partitions of the topics for which the group has state or to which its members subscribe. */
-function topicsOf(group: ShareGroup, { storage }: BrokerParts): AskedTopic[] {
+function topicsOf(group: ShareGroup, { storage }: BrokerDeps): AskedTopic[] {
   const stored = Array.from(group.queues.states(), ({ topicId }) => storage.topicById(topicId)?.name ?? '')
   return [...new Set([...stored, ...group.members.protocol.subscribedTopics()])].sort().flatMap(topicName => {
     const partitions = storage.topicByName(topicName)?.partitions.map(({ index }) => index)
@@ -86,7 +86,7 @@ function describeTopics(
   wanted: readonly AskedTopic[],
   group: ShareGroup | null,
   ends: Ends | null,
-  { storage, clock }: BrokerParts,
+  { storage, clock }: BrokerDeps,
 ): DescribedTopic[] {
   const keyOf = (topicId: TopicId, partition: number) => `${topicId}-${partition}`
   const queues = new Map(Array.from(group?.queues.states() ?? [], one => [keyOf(one.topicId, one.partition), one]))
@@ -107,7 +107,7 @@ function describeTopics(
 }
 
 /** Returns the partitions' high watermarks. Omits partitions whose leader does not respond. */
-async function endsOf(topics: readonly AskedTopic[], { storage, forwarder }: BrokerParts): Promise<Ends> {
+async function endsOf(topics: readonly AskedTopic[], { storage, forwarder }: BrokerDeps): Promise<Ends> {
   const asked = topics.flatMap(({ topicName, partitions }) => {
     const topic = storage.topicByName(topicName)
     return partitions.flatMap(index => topic?.partitions[index] ?? [])

@@ -25,13 +25,13 @@ import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import {
   bytesOf,
-  type Found,
   foundAtEnd,
   isLedAsFound,
   nothingFound,
   notWanted,
+  type PartitionRead,
+  type ReadResult,
   readInOrder,
-  type Wanted,
   wantedFrom,
   withoutRecords,
 } from '../records/fetch-read.ts'
@@ -42,7 +42,7 @@ import {
   partitionsByKey,
   sessionEpochs,
 } from '../records/fetch-sessions.ts'
-import { askedPartition, byRank, type FetchPartition, type IdlePartitions } from '../records/idle-partitions.ts'
+import { byRank, type FetchPartition, type IdlePartitions, requestedPartition } from '../records/idle-partitions.ts'
 import { zoneOf } from '../request/client-zone.ts'
 import { peerConnection, type ReadHere, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
@@ -110,7 +110,7 @@ const sessionErrors: ReadonlySet<KafkaErrorName> = new Set([
   'FETCH_SESSION_TOPIC_ID_ERROR',
 ])
 
-function foundAll(partitions: readonly FetchPartition[], error: KafkaErrorName): Found[] {
+function foundAll(partitions: readonly FetchPartition[], error: KafkaErrorName): ReadResult[] {
   return partitions.map(() => nothingFound(error))
 }
 
@@ -127,7 +127,7 @@ interface Plan {
 /** The read results: `found[i]` belongs to `partitions[i]`. */
 interface Read {
   readonly partitions: readonly FetchPartition[]
-  readonly found: readonly Found[]
+  readonly found: readonly ReadResult[]
 }
 
 /** Determines the partitions to read, from the request and, in version 7+, from its fetch session. */
@@ -169,7 +169,7 @@ function fullPlan(partitions: readonly FetchPartition[], idle: IdlePartitions | 
 function askedPartitions({ topics }: FetchRequest): FetchPartition[] {
   const all: FetchPartition[] = []
   for (const { topic, topicId, partitions } of topics) {
-    for (const asked of partitions) all.push(askedPartition(topic, topicId, asked))
+    for (const asked of partitions) all.push(requestedPartition(topic, topicId, asked))
   }
   return all
 }
@@ -240,7 +240,7 @@ async function readActive(
 }
 
 function inRequestOrder(all: readonly FetchPartition[], read: Read): Read {
-  const found = all.map(asked => asked.idle?.found as Found)
+  const found = all.map(asked => asked.idle?.found as ReadResult)
   for (const [place, asked] of read.partitions.entries()) found[asked.rank as number] = read.found[place]!
   return { partitions: all, found }
 }
@@ -261,7 +261,7 @@ export const readHere: ReadHere = async (partitions, request, context) => {
 }
 
 /** Confirms the leadership for results that need it. Returns null if all results can be returned as they are. */
-function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly Found[]> | null {
+function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly ReadResult[]> | null {
   const { isLeased } = context.parts.storage
   if (!read.found.some(one => needsConfirmation(one, isLeased))) return null
   return confirmed(read.found, read.partitions, request, context).then(
@@ -279,7 +279,7 @@ function confirm(read: Read, request: FetchRequest, context: RequestContext): Pr
 /** Reads the `active` partitions, and any idle partition that changes while the fetch waits. */
 async function find(
   active: readonly FetchPartition[],
-  wantedNow: Wanted[],
+  wantedNow: PartitionRead[],
   idle: IdlePartitions | null,
   request: FetchRequest,
   context: RequestContext,
@@ -294,7 +294,7 @@ async function find(
   }
   const { rackId } = request
   const { readReferrals } = context.parts
-  const checked = (found: readonly Found[]): Read => ({
+  const checked = (found: readonly ReadResult[]): Read => ({
     partitions,
     found: rackId === '' ? found : found.map((one, place) => orBackToLeader(wanted[place]!, one, context)),
   })
@@ -348,7 +348,7 @@ function withWoken(active: readonly FetchPartition[], idle: IdlePartitions | nul
  * current. The lease is not enough for OFFSET_OUT_OF_RANGE: a consumer that has read further at a new leader would
  * reset its position.
  */
-function needsConfirmation({ error, highWatermark }: Found, isLeased: boolean): boolean {
+function needsConfirmation({ error, highWatermark }: ReadResult, isLeased: boolean): boolean {
   return error === 'OFFSET_OUT_OF_RANGE' || (!isLeased && highWatermark >= 0)
 }
 
@@ -357,11 +357,11 @@ function needsConfirmation({ error, highWatermark }: Found, isLeased: boolean): 
  * error.
  */
 async function confirmed(
-  found: readonly Found[],
+  found: readonly ReadResult[],
   partitions: readonly FetchPartition[],
   request: FetchRequest,
   context: RequestContext,
-): Promise<readonly Found[]> {
+): Promise<readonly ReadResult[]> {
   const { storage } = context.parts
   const { isLeased } = storage
   const inDoubt = wantedOf(partitions, request, context).map(
@@ -385,18 +385,22 @@ async function confirmed(
  * Whether to catch up with the metadata before reading. A follower that gets a fetch beyond its log end may not have
  * seen a roll yet.
  */
-function needsNewerMetadata({ error, partition, from, isFollowed }: Wanted): boolean {
+function needsNewerMetadata({ error, partition, from, isFollowed }: PartitionRead): boolean {
   if (partition !== null) return isFollowed && from > partition.logEndOffset
   return error === 'UNKNOWN_TOPIC_OR_PARTITION' || error === 'UNKNOWN_TOPIC_ID'
 }
 
-function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Wanted[] {
+function wantedOf(
+  partitions: readonly FetchPartition[],
+  request: FetchRequest,
+  context: RequestContext,
+): PartitionRead[] {
   const byId = context.version >= topicIdsSince
   const isFollower = isOfFollower(request)
   const isUnseen = context.connection.takesFiles === true
   const how = { isCommitted: request.isolationLevel === readCommitted, isUnseen }
   const isNear = isOwnRack(request.rackId, context)
-  const wanted: Wanted[] = []
+  const wanted: PartitionRead[] = []
   let topic: Topic | KafkaErrorName = accessRules.fetch.refusal
   let last: FetchPartition | null = null
   for (const want of partitions) {
@@ -423,7 +427,7 @@ function wantedOf(partitions: readonly FetchPartition[], request: FetchRequest, 
  * partition would hang its consumer. Partitions that returned records move to the end, so that the others are read
  * first next time.
  */
-function newsOf({ full }: Plan, session: FetchSession, { partitions, found }: Read): (Found | null)[] {
+function newsOf({ full }: Plan, session: FetchSession, { partitions, found }: Read): (ReadResult | null)[] {
   return found.map((result, place) => {
     const partition = partitions[place]!
     const { error, records, highWatermark, logStartOffset } = result
@@ -436,7 +440,7 @@ function newsOf({ full }: Plan, session: FetchSession, { partitions, found }: Re
   })
 }
 
-function hasMoved({ toldHighWatermark, toldLogStart }: FetchPartition, { highWatermark, logStartOffset }: Found) {
+function hasMoved({ toldHighWatermark, toldLogStart }: FetchPartition, { highWatermark, logStartOffset }: ReadResult) {
   return highWatermark !== toldHighWatermark || logStartOffset !== toldLogStart
 }
 
@@ -446,7 +450,7 @@ function hasMoved({ toldHighWatermark, toldLogStart }: FetchPartition, { highWat
  */
 function answers(
   partitions: readonly FetchPartition[],
-  found: readonly (Found | null)[],
+  found: readonly (ReadResult | null)[],
   isolationLevel: number,
   hints: LeaderHints | null = null,
 ): TopicAnswer[] {
@@ -470,11 +474,11 @@ function answers(
 }
 
 const readCommitted = 1
-const noneAborted: Found['aborted'] & {} = []
+const noneAborted: ReadResult['aborted'] & {} = []
 
 function answer(
   partitionIndex: number,
-  result: Found,
+  result: ReadResult,
   isolationLevel: number,
   currentLeader: PartitionAnswer['currentLeader'],
 ): PartitionAnswer {

@@ -13,7 +13,7 @@ import {
   type FindCoordinatorResponse,
 } from '../../wire/messages/find-coordinator.ts'
 import { type AccessRule, accessRules } from '../access/api-permissions.ts'
-import type { BrokerParts, RequestContext } from '../request/context.ts'
+import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { nodeSeenBy } from '../request/nodes.ts'
 
@@ -60,7 +60,7 @@ async function find(key: string, keyType: number, context: RequestContext): Prom
 interface Kind {
   readonly what: 'group' | 'transaction'
   readonly rule: AccessRule
-  readonly coordinatorIn: (parts: BrokerParts) => Pick<BrokerParts['groups'], 'find' | 'coordinatorOf'>
+  readonly coordinatorIn: (parts: BrokerDeps) => Pick<BrokerDeps['groups'], 'find' | 'coordinatorOf'>
 }
 
 /**

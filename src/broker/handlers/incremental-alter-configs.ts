@@ -9,7 +9,12 @@ import type {
   IncrementalAlterConfigsRequest,
   IncrementalAlterConfigsResponse,
 } from '../../wire/messages/incremental-alter-configs.ts'
-import { answerChanges, type Change, failChanges, configOperations as operations } from '../admin/config-changes.ts'
+import {
+  type Change,
+  failChanges,
+  handleConfigChanges,
+  configOperations as operations,
+} from '../admin/config-changes.ts'
 import { type ConfigRefusal, type ConfigRules, invalid, topicsAmong } from '../admin/config-resources.ts'
 import { handler } from '../request/handler.ts'
 
@@ -24,7 +29,8 @@ export const incrementalAlterConfigs = handler({
   handle: (
     { resources, validateOnly }: IncrementalAlterConfigsRequest,
     context,
-  ): Promise<IncrementalAlterConfigsResponse> => answerChanges(resources, alterIncrementally, validateOnly, context),
+  ): Promise<IncrementalAlterConfigsResponse> =>
+    handleConfigChanges(resources, alterIncrementally, validateOnly, context),
 
   failed: ({ resources }: IncrementalAlterConfigsRequest, error): IncrementalAlterConfigsResponse =>
     failChanges(resources, error),

@@ -7,7 +7,7 @@
  */
 
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
-import type { JoinAnswer, JoinRequest } from '../../coordinator/groups/model/requests.ts'
+import type { JoinRequest, JoinResult } from '../../coordinator/groups/model/requests.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { JoinGroupRequest, JoinGroupResponse } from '../../wire/messages/join-group.ts'
@@ -44,7 +44,7 @@ function joinOf(request: JoinGroupRequest, { version, clientId, connection }: Re
   }
 }
 
-function answered(answer: JoinAnswer, version: number): JoinGroupResponse {
+function answered(answer: JoinResult, version: number): JoinGroupResponse {
   return {
     errorCode: kafkaErrors[answer.error],
     generationId: answer.generation,

@@ -17,13 +17,13 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type MetadataRequest, type MetadataResponse, operationsNotAsked } from '../../wire/messages/metadata.ts'
 import { type AccessRule, accessRules, authorizedOperations, clusterOperations } from '../access/api-permissions.ts'
 import { mayChange } from '../admin/mutation-quota.ts'
-import { tellOfMade } from '../request/audit.ts'
+import { logTopicCreation } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic, partitionDescriber } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
 import { controllerSeenBy, nodesSeenBy } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
-import { NewNames } from '../request/topic-creation.ts'
+import { TopicNameValidator } from '../request/topic-creation.ts'
 
 type AskedTopic = NonNullable<MetadataRequest['topics']>[number]
 type TopicAnswer = MetadataResponse['topics'][number]
@@ -88,7 +88,7 @@ async function askedTopics(
   request: MetadataRequest,
   context: RequestContext,
 ): Promise<TopicAnswer[]> {
-  const making = new Making(request, context)
+  const making = new TopicAutoCreation(request, context)
   const answers: (TopicAnswer | Promise<TopicAnswer>)[] = []
   const names = new Set<string>()
   for (const { topicId, name } of asked) {
@@ -114,7 +114,7 @@ function describeByName(
   name: string,
   request: MetadataRequest,
   context: RequestContext,
-  making: Making,
+  making: TopicAutoCreation,
 ): TopicAnswer | Promise<TopicAnswer> {
   const { storage, access } = context.parts
   const rule = accessRules.metadata
@@ -126,11 +126,11 @@ function describeByName(
 }
 
 /** Creates the missing topics of one Metadata request. */
-class Making {
+class TopicAutoCreation {
   readonly allowed: boolean
   readonly #request: MetadataRequest
   readonly #context: RequestContext
-  #newNames: NewNames | null = null
+  #newNames: TopicNameValidator | null = null
   #made = 0
 
   constructor(request: MetadataRequest, context: RequestContext) {
@@ -143,12 +143,12 @@ class Making {
     const { storage, access, topicMaker, clock } = this.#context.parts
     if (!access.check(this.#context.principal, mayMake, name)) return problem(mayMake.refusal, name)
     if (isInternalTopic(name)) return this.#makeInternal(name)
-    this.#newNames ??= new NewNames(storage)
+    this.#newNames ??= new TopicNameValidator(storage)
     if (this.#newNames.claim(name) !== null) return this.problem('INVALID_TOPIC_EXCEPTION', name)
     if (++this.#made > madePerRequestMax) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
     // As in Kafka, automatic creation is never refused because of the quota; the client is only throttled afterwards.
     mayChange(this.#context, apis.metadata, this.#context.parts.configs.settings.partitionsDefault)
-    const making = topicMaker.ensure(name, tellOfMade(this.#context))
+    const making = topicMaker.ensure(name, logTopicCreation(this.#context))
     const outcome = await within(clock, waitMsWithin(this.#context, makingMsMax), making)
     if (outcome?.error === 'NONE') return describe(outcome.topic, this.#request, this.#context)
     return this.problem(toldOf(outcome), name)

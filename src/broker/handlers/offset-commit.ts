@@ -11,7 +11,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { OffsetCommitRequest, OffsetCommitResponse } from '../../wire/messages/offset-commit.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
-import { askedItems, outcomesOf } from '../request/commit-results.ts'
+import { commitItems, outcomesOf } from '../request/commit-results.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -31,7 +31,7 @@ export const offsetCommit = handler({
     const rule = accessRules.offsetCommit
     if (!parts.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
     const items = request.topics.flatMap(({ name, topicId, partitions }) =>
-      askedItems(findTopic(context, topicRules.read, version >= 10, name, topicId), partitions),
+      commitItems(findTopic(context, topicRules.read, version >= 10, name, topicId), partitions),
     )
     return answered(request, await outcomesOf(items, offsets => commit(request, offsets, context)))
   },

@@ -7,7 +7,7 @@
  * retries (KIP-447). Version 8+ takes several groups, each with its own result. Version 10+ identifies topics by id.
  */
 import type { TopicId } from '../../base/ids.ts'
-import type { FetchOffsetsAnswer, TopicPartition } from '../../coordinator/groups/model/requests.ts'
+import type { FetchOffsetsResult, TopicPartition } from '../../coordinator/groups/model/requests.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { OffsetFetchRequest, OffsetFetchResponse } from '../../wire/messages/offset-fetch.ts'
@@ -31,7 +31,7 @@ interface GroupAnswer {
   readonly topics: readonly TopicAnswer[]
   readonly errorCode?: number
 }
-type FetchedOffset = FetchOffsetsAnswer['partitions'][number]
+type FetchedOffset = FetchOffsetsResult['partitions'][number]
 
 export const offsetFetch = handler({
   api: apis.offsetFetch,

@@ -6,7 +6,7 @@ import { InvariantViolation } from '../../base/invariant.ts'
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { ClusterNode } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { sealBatch } from '../../wire/build-batch.ts'
+import { updateBatchCrc } from '../../wire/build-batch.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { batchCrcMatches, readBatchHeaderOfRope } from '../../wire/record-batch.ts'
@@ -245,7 +245,7 @@ test('a batch that is damaged, lies or is of another time is refused with its er
   const changed = (change: (batch: Buffer) => void, seal = true) => {
     const batch = flattenRope(batchOf(['a', 'b']))
     change(batch)
-    return ropeOf(seal ? sealBatch(batch) : batch)
+    return ropeOf(seal ? updateBatchCrc(batch) : batch)
   }
   const cases: [what: string, records: Rope | null, error: string][] = [
     ['no records', null, 'INVALID_RECORD'],

@@ -33,7 +33,7 @@ import {
   rulesOf,
   timedOutAppend,
 } from '../records/append.ts'
-import type { BatchPlace, ProduceOrder } from '../records/produce-order.ts'
+import type { ProduceOrder, ProduceOrderSlot } from '../records/produce-order.ts'
 import { zoneOf } from '../request/client-zone.ts'
 import { isOfClient, peerConnection, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
@@ -66,11 +66,11 @@ export const produce = handler({
   api: apis.produce,
 
   async handle(request: ProduceRequest, context): Promise<ProduceResponse | null> {
-    refuseNothing(request, context)
+    rejectEmptyRequest(request, context)
     const { clock, produceOrders } = context.parts
     // No ordering is needed with acks=0, which is never retried, or for requests from other nodes, which are unordered.
     const hasOrder = request.acks !== 0 && context.connection !== peerConnection
-    const appends = new Appends(hasOrder ? produceOrders.of(context.connection) : null)
+    const appends = new InFlightAppends(hasOrder ? produceOrders.of(context.connection) : null)
     const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, waitMsMin))
     const untilMs = clock.monotonicMs() + waitMs
     const isRelayed = usesRelay(context)
@@ -119,7 +119,7 @@ export const produce = handler({
  * empty request, and treats the empty response as the acknowledgement of records that it never sent. A closed
  * connection makes it report an error instead. This cannot happen with a single node.
  */
-function refuseNothing({ topicData, acks }: ProduceRequest, { parts }: RequestContext): void {
+function rejectEmptyRequest({ topicData, acks }: ProduceRequest, { parts }: RequestContext): void {
   if (topicData.length > 0 || acks === 0 || parts.storage.nodes().length === 1) return
   throw new ProtocolError(
     'a produce request has no records; the client would mistake a response for an acknowledgement',
@@ -134,7 +134,7 @@ interface TopicAppends {
 
 interface Appended {
   readonly index: number
-  readonly place: BatchPlace | null
+  readonly place: ProduceOrderSlot | null
   outcome: Outcome
 }
 
@@ -143,7 +143,7 @@ function appendTopic(
   { name, topicId, partitionData }: AskedTopic,
   request: ProduceRequest,
   context: RequestContext,
-  appends: Appends,
+  appends: InFlightAppends,
   untilMs: number,
   isRelayed: boolean,
 ): TopicAppends {
@@ -194,7 +194,7 @@ function mayUseId({ transactionalId }: ProduceRequest, { parts, principal }: Req
 /** Passes the batch to the relay. Returns null if this node must append or refuse it locally, as Kafka does. */
 function relayBatch(
   { topic, index, records }: { topic: Topic; index: number; records: Rope | null },
-  place: BatchPlace | null,
+  place: ProduceOrderSlot | null,
   request: ProduceRequest,
   context: RequestContext,
   untilMs: number,
@@ -231,7 +231,7 @@ function conclude(appended: Appended, outcome: Outcome): void {
 }
 
 /** Tracks the in-flight appends of one request. */
-class Appends {
+class InFlightAppends {
   readonly #settled = Promise.withResolvers<void>()
   readonly #order: ProduceOrder | null
   readonly #number: number
@@ -245,7 +245,7 @@ class Appends {
     this.#number = order?.begin() ?? 0
   }
 
-  place(topic: string, index: number): BatchPlace | null {
+  place(topic: string, index: number): ProduceOrderSlot | null {
     return this.#order?.place(this.#number, topic, index) ?? null
   }
 
@@ -256,7 +256,7 @@ class Appends {
     const order = this.#order
     if (order === null) return null
     for (const { appended } of topics) {
-      for (const one of appended) one.outcome = order.outcomeOf(one.place as BatchPlace, one.outcome)
+      for (const one of appended) one.outcome = order.outcomeOf(one.place as ProduceOrderSlot, one.outcome)
     }
     return order.end(this.#number)
   }

@@ -137,7 +137,7 @@ async function fetch(
     answerMemory.charge(bytes)
     context.releases.push(() => answerMemory.release(bytes))
   }
-  const elsewhere = fetched.flatMap(one => ledElsewhere(one, context) ?? [])
+  const elsewhere = fetched.flatMap(one => ledByOtherNode(one, context) ?? [])
   const view = elsewhere.length === 0 ? null : ZoneView.of(context)
   // Relays do not forward ShareFetch, so this client's metadata must name the real leaders from now on.
   if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
@@ -150,7 +150,7 @@ async function fetch(
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
 /** Returns the partition if it was refused because another node leads it, otherwise null. */
-function ledElsewhere({ error, topicId, partition: index }: Fetched, { parts: { storage } }: RequestContext) {
+function ledByOtherNode({ error, topicId, partition: index }: Fetched, { parts: { storage } }: RequestContext) {
   const partition = error === 'NOT_LEADER_OR_FOLLOWER' ? storage.topicById(topicId)?.partitions[index] : undefined
   return partition !== undefined && partition.leader >= 0 && partition.leader !== storage.nodeId ? partition : null
 }

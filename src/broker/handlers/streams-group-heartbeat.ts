@@ -26,7 +26,7 @@ import {
 import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
-import { createAskedTopics } from './create-topics.ts'
+import { createRequestedTopics } from './create-topics.ts'
 
 export const streamsGroupHeartbeat = handler({
   api: apis.streamsGroupHeartbeat,
@@ -111,7 +111,7 @@ async function create(missing: readonly InternalTopic[], context: RequestContext
   }))
   // Use the latest CreateTopics version, in which a request over the `controller_mutation_rate` quota is refused.
   const asked = { ...context, version: apis.createTopics.versions[1] }
-  const response = await createAskedTopics({ topics, timeoutMs: 0, validateOnly: false }, asked)
+  const response = await createRequestedTopics({ topics, timeoutMs: 0, validateOnly: false }, asked)
   return response.topics
     .filter(({ errorCode }) => errorCode !== kafkaErrors.NONE && errorCode !== kafkaErrors.TOPIC_ALREADY_EXISTS)
     .map(({ name, errorMessage }) => `${name} (${errorMessage?.slice(0, 500)})`)

@@ -13,7 +13,7 @@ import { transactionApis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { TxnOffsetCommitRequest, TxnOffsetCommitResponse } from '../../wire/messages/txn-offset-commit.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
-import { askedItems, outcomesOf } from '../request/commit-results.ts'
+import { commitItems, outcomesOf } from '../request/commit-results.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { handler } from '../request/handler.ts'
@@ -31,7 +31,7 @@ export const txnOffsetCommit = handler({
     const rule = accessRules.offsetCommit
     if (!parts.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
     const items = request.topics.flatMap(({ name, partitions }) =>
-      askedItems(findTopic(context, topicRules.read, false, name, noTopicId), partitions),
+      commitItems(findTopic(context, topicRules.read, false, name, noTopicId), partitions),
     )
     return answered(request, await outcomesOf(items, offsets => stage(request, offsets, context)))
   },

@@ -3,7 +3,7 @@
  * index in that list, and ends it. The client never supplies a path, so it can read only the listed files. A backup
  * contains all of the node's data, so it requires CLUSTER_ACTION, the permission for requests between nodes.
  */
-import type { Backups, Refusal } from '../../backup/backups.ts'
+import type { BackupService, Refusal } from '../../backup/backups.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -154,7 +154,7 @@ type Request<A extends Api> = Parameters<Handler<A>['handle']>[0]
 
 function backupHandler<A extends Api>(
   api: A,
-  answer: (backups: Backups, request: Request<A>, context: RequestContext) => object | Promise<object>,
+  answer: (backups: BackupService, request: Request<A>, context: RequestContext) => object | Promise<object>,
 ): Handler {
   const empty = {
     ...done,

@@ -25,7 +25,7 @@ import {
   struct,
 } from '../../wire/messages/schema.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
-import { tell } from '../request/audit.ts'
+import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
@@ -143,7 +143,7 @@ async function giveUp(lost: readonly Lost[], context: RequestContext): Promise<s
     const outcomes = sealed.slice(from, from + proposalsMax).map(async one => {
       const why = await giveUpRange(one, command => health.proposeRepair(command))
       one.isGivenUp = why === null
-      if (why === null) tell(context, { event: 'lost records given up', ...offsetsOf(one) })
+      if (why === null) logChange(context, { event: 'lost records given up', ...offsetsOf(one) })
       return why
     })
     const why = (await Promise.all(outcomes)).find(one => one !== null)

@@ -10,7 +10,7 @@ import { type Handler, handler } from '../request/handler.ts'
 
 const nowhere = { offset: -1, timestampMs: -1, leaderEpoch: -1 }
 
-export function copyHandlers(storage: Storage): readonly Handler[] {
+export function replicaReadHandlers(storage: Storage): readonly Handler[] {
   const partitionOf = ({ topicId, index }: PartitionId) => storage.topicById(topicId)?.partitions[index]
   return [
     handler({

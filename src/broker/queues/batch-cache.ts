@@ -11,7 +11,7 @@ import type { Compute } from '../../io/compute.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { hiddenBy } from '../records/decode-records.ts'
-import { type Found, readInOrder, wantedFrom } from '../records/fetch-read.ts'
+import { type ReadResult, readInOrder, wantedFrom } from '../records/fetch-read.ts'
 import { firstWhere, QueueBatch } from './queue-batch.ts'
 
 /**
@@ -78,7 +78,7 @@ export class BatchCache {
   ): Promise<BatchRange | ReadMiss> {
     const siblings = this.#entriesOf(partition, isCommitted)
     const wanted = wantedFrom(partition, offset as Offset, bytesWanted, { isCommitted })
-    const [found] = (await readInOrder([wanted], bytesWanted, new Set())) as [Found]
+    const [found] = (await readInOrder([wanted], bytesWanted, new Set())) as [ReadResult]
     try {
       if (found.error !== 'NONE') return found.error
       if (siblings !== this.#entriesOf(partition, isCommitted)) return 'NOT_LEADER_OR_FOLLOWER'
@@ -118,7 +118,7 @@ export class BatchCache {
     return this.#entries.size === 0
   }
 
-  #add(siblings: Entry[], offset: number, { records, aborted = [] }: Found): BatchRange | ReadMiss {
+  #add(siblings: Entry[], offset: number, { records, aborted = [] }: ReadResult): BatchRange | ReadMiss {
     // Copy the bytes, because the log reuses its memory.
     const bytes = Buffer.concat(records.chunks, records.length)
     const place = firstWhere(siblings, ({ to }) => to > offset)

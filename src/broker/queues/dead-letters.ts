@@ -22,7 +22,7 @@ import type { Outcome } from './api.ts'
 import type { QueueReader } from './queue-reader.ts'
 import { lettersRemedy } from './trouble.ts'
 
-export interface DeadLetterParts {
+export interface DeadLetterDeps {
   readonly storage: Storage
   readonly clock: Clock
   /** Appends at the partition's leader, which may be another node. */
@@ -80,13 +80,13 @@ const lateAgainMs = 50
 export class DeadLetterWriter {
   /** Why the last attempt failed. */
   problem: string | null = null
-  readonly #parts: DeadLetterParts
+  readonly #parts: DeadLetterDeps
   readonly #source: Source
   readonly #topicName: string
   #isWriting = false
   #notBeforeMs = 0
 
-  constructor(parts: DeadLetterParts, source: Source, topicName: string) {
+  constructor(parts: DeadLetterDeps, source: Source, topicName: string) {
     this.#parts = parts
     this.#source = source
     this.#topicName = topicName

@@ -1,6 +1,6 @@
 /** Routes queue operations to partition leaders: by a direct call if this node leads, otherwise by a request. */
 import type { NodeId, TopicId } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -8,13 +8,13 @@ import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { type Failure, failure, type Scrape } from './api.ts'
 import { durableMsMax } from './led-queue.ts'
 import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
-import type { ReceiptLeader } from './receipt-leader.ts'
+import type { ReceiptDelivery } from './receipt-leader.ts'
 
-export interface LeadersParts {
+export interface QueueLeaderRouterDeps {
   readonly storage: Storage
-  readonly local: ReceiptLeader
+  readonly local: ReceiptDelivery
   /** Null on a standalone node. */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
 }
 
 type Request<A extends Api> = Body<A['request']>
@@ -29,10 +29,10 @@ export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's lea
  * Each call goes to the leader of the first partition that it names, and resolves to null if that leader does not
  * respond.
  */
-export class Leaders {
-  readonly #parts: LeadersParts
+export class QueueLeaderRouter {
+  readonly #parts: QueueLeaderRouterDeps
 
-  constructor(parts: LeadersParts) {
+  constructor(parts: QueueLeaderRouterDeps) {
     this.#parts = parts
   }
 

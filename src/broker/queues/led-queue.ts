@@ -15,23 +15,23 @@ import { Queue } from '../../queues/queue.ts'
 import type { Acknowledgement, Holder, QueueConfig, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
-import { type DeadLetterParts, DeadLetterWriter } from './dead-letters.ts'
-import { type Piece, QueueReader, type Wanted } from './queue-reader.ts'
-import type { Changing, Rounds } from './rounds.ts'
+import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
+import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
+import type { ChangeSource, QueueWriteRounds } from './rounds.ts'
 
 /** Resources shared by all queues of a node. */
-export interface QueueHost extends DeadLetterParts {
+export interface QueueHost extends DeadLetterDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly prng: () => Prng
   readonly cache: BatchCache
-  readonly rounds: Rounds
+  readonly rounds: QueueWriteRounds
   readonly memory: { bytes: number; readonly bytesMax: number }
   configOf(groupId: string): ShareGroupConfig
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
   /** Unloads a retired queue. The next request loads a new one. */
-  forget(queue: LedQueue): void
+  forget(queue: QueueDriver): void
 }
 
 export interface Locked {
@@ -41,7 +41,7 @@ export interface Locked {
 }
 
 /** Counters for metrics, shared by the loaded queues of a group. */
-export class QueueActivity {
+export class QueueCounters {
   deliveries = 0
   badDelayHeaders = 0
   readonly acknowledgements = { accept: 0, release: 0, reject: 0, renew: 0 }
@@ -68,7 +68,7 @@ const pauseMsMax = 1_000
 const ownBytes = 4096
 const never = Number.POSITIVE_INFINITY
 
-export class LedQueue implements Changing {
+export class QueueDriver implements ChangeSource {
   readonly groupId: string
   readonly partition: PartitionStore
   readonly leaderEpoch: number
@@ -77,7 +77,7 @@ export class LedQueue implements Changing {
   readonly core: Queue
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
-  readonly activity: QueueActivity
+  readonly activity: QueueCounters
   /** Callbacks that are all notified when records are available. Watchers lock no records. */
   readonly watchers = new Set<() => void>()
   /** Waiting consumers. Only the first is notified when records are available; after its take, the next one is. */
@@ -106,7 +106,7 @@ export class LedQueue implements Changing {
     topic: Topic,
     partition: PartitionStore,
     loaded: LoadedQueue,
-    activity: QueueActivity,
+    activity: QueueCounters,
   ) {
     const { clock, cache, prng } = host
     this.#host = host
@@ -153,7 +153,7 @@ export class LedQueue implements Changing {
   }
 
   /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
-  lock(member: string, wanted: Wanted): Promise<Locked | null> {
+  lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
     return this.#inTurn(() => this.#lock(member, wanted))
   }
 
@@ -279,7 +279,7 @@ export class LedQueue implements Changing {
     return result.finally(() => this.settle())
   }
 
-  async #lock(member: string, wanted: Wanted): Promise<Locked | null> {
+  async #lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
     const { clock } = this.#host
     const untilMs = clock.monotonicMs() + searchMsMax
     for (this.use(); this.hasRecords && clock.monotonicMs() < untilMs; this.#refresh()) {

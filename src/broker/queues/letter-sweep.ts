@@ -7,26 +7,26 @@ import type { CoordinatedQueues } from '../../coordinator/queues/coordinated-que
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import type { Leaders } from './leaders.ts'
+import type { QueueLeaderRouter } from './leaders.ts'
 
-export interface LetterSweepParts {
+export interface DeadLetterSweeperDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly coordinated: CoordinatedQueues
-  readonly leaders: Leaders
+  readonly leaders: QueueLeaderRouter
   readonly fail: (error: unknown) => void
 }
 
 const sweepMs = 10_000
 const requestsMax = 16
 
-export class LetterSweep {
-  readonly #parts: LetterSweepParts
+export class DeadLetterSweeper {
+  readonly #parts: DeadLetterSweeperDeps
   /** Stays set during a sweep, so that sweeps do not overlap. */
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: LetterSweepParts) {
+  constructor(parts: DeadLetterSweeperDeps) {
     this.#parts = parts
     this.arm()
   }

@@ -20,12 +20,12 @@ import type { Compute } from '../../io/compute.ts'
 import type { Random } from '../../io/random.ts'
 import { type Failure, failure } from './api.ts'
 import { BatchCache } from './batch-cache.ts'
-import type { DeadLetterParts } from './dead-letters.ts'
-import { LedQueue, QueueActivity, type QueueHost, searchMsMax } from './led-queue.ts'
-import { Rounds } from './rounds.ts'
+import type { DeadLetterDeps } from './dead-letters.ts'
+import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './led-queue.ts'
+import { QueueWriteRounds } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
 
-export interface LoadedQueuesParts extends DeadLetterParts {
+export interface LoadedQueuesDeps extends DeadLetterDeps {
   readonly configs: BrokerConfigs
   readonly random: Random
   readonly compute: Compute
@@ -41,8 +41,8 @@ export interface LoadedQueuesParts extends DeadLetterParts {
 export type Beginning = 'earliest' | 'latest' | null
 
 interface Group {
-  readonly queues: Map<PartitionStore, LedQueue>
-  readonly activity: QueueActivity
+  readonly queues: Map<PartitionStore, QueueDriver>
+  readonly activity: QueueCounters
   /** When the owner epochs are next compared with the coordinator's. */
   checkAtMs: number
 }
@@ -64,10 +64,10 @@ const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queu
 const noRoom = failure('KAFKA_STORAGE_ERROR', 'The leader keeps its memory for queues that are in use.')
 
 export class LoadedQueues {
-  readonly #parts: LoadedQueuesParts
+  readonly #parts: LoadedQueuesDeps
   readonly #host: QueueHost
   readonly #groups = new Map<string, Group>()
-  readonly #loading = new Map<string, Promise<LedQueue | Failure>>()
+  readonly #loading = new Map<string, Promise<QueueDriver | Failure>>()
   readonly #unsubscribers: readonly (() => void)[]
   #count = 0
   #prng: Prng | null = null
@@ -78,7 +78,7 @@ export class LoadedQueues {
   #isStopping = false
   #isClosed = false
 
-  constructor(parts: LoadedQueuesParts) {
+  constructor(parts: LoadedQueuesDeps) {
     const { storage, store, clock, compute, fail } = parts
     this.#parts = parts
     this.#host = {
@@ -86,7 +86,7 @@ export class LoadedQueues {
       // Seeded on first use, so that a node without queues draws no random numbers for them.
       prng: () => (this.#prng ??= new Prng(parts.random.bytes(4).readUInt32BE())),
       cache: new BatchCache(clock, compute),
-      rounds: new Rounds({ store, clock, fail }),
+      rounds: new QueueWriteRounds({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: parts.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       configOf: groupId => this.configOf(groupId),
       tickBy: atMs => this.#arm(atMs),
@@ -115,7 +115,7 @@ export class LoadedQueues {
   }
 
   /** Returns the activity counters by group. They restart from zero after all queues of a group have been unloaded. */
-  activity(): (readonly [groupId: string, QueueActivity])[] {
+  activity(): (readonly [groupId: string, QueueCounters])[] {
     const all = Array.from(this.#groups, ([groupId, { activity }]) => [groupId, activity] as const)
     return all.filter(([groupId]) => !groupId.startsWith(retryGroupPrefix))
   }
@@ -152,13 +152,13 @@ export class LoadedQueues {
   }
 
   /** Returns the queue if it is loaded. A queue that is not loaded has no locks. */
-  find(groupId: string, partition: PartitionStore): LedQueue | undefined {
+  find(groupId: string, partition: PartitionStore): QueueDriver | undefined {
     const queue = this.#groups.get(groupId)?.queues.get(partition)
     if (queue !== undefined && !this.#isStillLed(queue)) queue.retire()
     return queue?.isRetired === false ? queue : undefined
   }
 
-  of(groupId: string): Iterable<LedQueue> {
+  of(groupId: string): Iterable<QueueDriver> {
     return this.#groups.get(groupId)?.queues.values() ?? []
   }
 
@@ -166,7 +166,7 @@ export class LoadedQueues {
    * Returns a queue that may deliver records, synchronously if it is already loaded. Fails with OFFSET_NOT_AVAILABLE if
    * the queue has no state and `beginning` is null.
    */
-  open(groupId: string, id: QueueId, beginning: Beginning): LedQueue | Failure | Promise<LedQueue | Failure> {
+  open(groupId: string, id: QueueId, beginning: Beginning): QueueDriver | Failure | Promise<QueueDriver | Failure> {
     const partition = this.led(id)
     if ('error' in partition) return partition
     // Without a lease, another node may already lead and deliver the same records.
@@ -220,7 +220,7 @@ export class LoadedQueues {
     this.#host.rounds.close()
   }
 
-  async #loadOnce(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<LedQueue | Failure> {
+  async #loadOnce(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Failure> {
     const { topicId, index } = partition
     const key = `${topicId} ${index} ${groupId}`
     const other = this.#loading.get(key)
@@ -235,7 +235,7 @@ export class LoadedQueues {
     return loading
   }
 
-  async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<LedQueue | Failure> {
+  async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Failure> {
     const { store, storage, clock } = this.#parts
     const { topicId, index, leaderEpoch } = partition
     const starter = beginning === null ? 'nobody' : starterOf[beginning]
@@ -264,10 +264,10 @@ export class LoadedQueues {
       return failure(loaded.error, loaded.message ?? `The state of group ${groupId} was not loaded: ${loaded.error}.`)
     const group = this.#groups.get(groupId) ?? {
       queues: new Map(),
-      activity: new QueueActivity(),
+      activity: new QueueCounters(),
       checkAtMs: clock.monotonicMs() + checkMs,
     }
-    const queue = new LedQueue(this.#host, groupId, topic, partition, loaded, group.activity)
+    const queue = new QueueDriver(this.#host, groupId, topic, partition, loaded, group.activity)
     this.#groups.set(groupId, group)
     group.queues.set(partition, queue)
     if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
@@ -320,13 +320,13 @@ export class LoadedQueues {
     }
   }
 
-  #forget({ groupId, partition }: LedQueue): void {
+  #forget({ groupId, partition }: QueueDriver): void {
     const group = this.#groups.get(groupId)
     if (group?.queues.delete(partition) === true) this.#count--
     if (group?.queues.size === 0) this.#groups.delete(groupId)
   }
 
-  #all(): LedQueue[] {
+  #all(): QueueDriver[] {
     return [...this.#groups.values()].flatMap(({ queues }) => [...queues.values()])
   }
 

@@ -3,23 +3,23 @@ import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import type { LeaderQueues } from './leader-api.ts'
-import { byLeader, Leaders } from './leaders.ts'
-import { LetterSweep } from './letter-sweep.ts'
-import { LoadedQueues, type LoadedQueuesParts } from './loaded-queues.ts'
+import { byLeader, QueueLeaderRouter } from './leaders.ts'
+import { DeadLetterSweeper } from './letter-sweep.ts'
+import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
 import { itemsMax, withAction } from './messages.ts'
-import { ReceiptLeader } from './receipt-leader.ts'
-import { type QueueCaller, QueueService, type QueueServiceParts } from './service.ts'
-import { ShareLeader } from './share-leader.ts'
+import { ReceiptDelivery } from './receipt-leader.ts'
+import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
+import { ShareFetchDelivery } from './share-leader.ts'
 import { ShareSessions } from './share-sessions.ts'
-import { type PooledTake, TakePool } from './take-pool.ts'
+import { type PooledTake, WaitingTakes } from './take-pool.ts'
 
-export interface NodeQueuesParts extends Omit<LoadedQueuesParts, 'fail'> {
+export interface NodeQueuesDeps extends Omit<LoadedQueuesDeps, 'fail'> {
   readonly store: RoutedQueueStore
   /** Null on a standalone node. */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
   /** Called on an unexpected error, which indicates a bug. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown) => void
   readonly onFatal: (error: unknown) => void
@@ -38,21 +38,21 @@ export class NodeQueues {
   readonly share: LeaderQueues
   readonly shareSessions: ShareSessions
   /** Serves receipt-based requests, from this node's service and from other nodes. */
-  readonly receipts: ReceiptLeader
-  readonly #parts: NodeQueuesParts
-  readonly #service: QueueServiceParts
-  readonly #pools = new Map<string, TakePool>()
-  readonly #letterSweep: LetterSweep
+  readonly receipts: ReceiptDelivery
+  readonly #parts: NodeQueuesDeps
+  readonly #service: QueueServiceDeps
+  readonly #pools = new Map<string, WaitingTakes>()
+  readonly #letterSweep: DeadLetterSweeper
   readonly #unsubscribe: () => void
   #sweepAtSize = poolsKept
   #waiting = 0
   #isClosed = false
 
-  constructor(parts: NodeQueuesParts) {
+  constructor(parts: NodeQueuesDeps) {
     const { storage, store, clock, forwarder } = parts
     this.#parts = parts
     this.loaded = new LoadedQueues({ ...parts, fail: error => this.#report(error) })
-    this.share = new ShareLeader(this.loaded, clock)
+    this.share = new ShareFetchDelivery(this.loaded, clock)
     this.shareSessions = new ShareSessions({
       sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
       onEnd: member => {
@@ -64,12 +64,12 @@ export class NodeQueues {
         }
       },
     })
-    this.receipts = new ReceiptLeader(this.loaded, clock)
+    this.receipts = new ReceiptDelivery(this.loaded, clock)
     this.#service = {
       storage,
       clock,
       store,
-      leaders: new Leaders({ storage, forwarder, local: this.receipts }),
+      leaders: new QueueLeaderRouter({ storage, forwarder, local: this.receipts }),
       configOf: groupId => this.loaded.configOf(groupId),
       take: (...take) => this.#take(...take),
       giveBack: (...records) => this.#giveBack(...records),
@@ -80,7 +80,7 @@ export class NodeQueues {
       },
     }
     const fail = (error: unknown) => this.#report(error)
-    this.#letterSweep = new LetterSweep({ ...this.#service, coordinated: store.local, fail })
+    this.#letterSweep = new DeadLetterSweeper({ ...this.#service, coordinated: store.local, fail })
     this.#unsubscribe = storage.onChange(() => {
       this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()
@@ -114,7 +114,7 @@ export class NodeQueues {
     return result
   }
 
-  #poolOf(groupId: string, topicId: TopicId): TakePool {
+  #poolOf(groupId: string, topicId: TopicId): WaitingTakes {
     const key = `${topicId} ${groupId}`
     const known = this.#pools.get(key)
     if (known !== undefined) return known
@@ -123,7 +123,7 @@ export class NodeQueues {
       this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
     }
     const parts = { ...this.#service, failed: (error: unknown) => this.#report(error) }
-    const pool = new TakePool(parts, groupId, topicId)
+    const pool = new WaitingTakes(parts, groupId, topicId)
     this.#pools.set(key, pool)
     return pool
   }

@@ -4,9 +4,9 @@
  */
 import { advance, type Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { type Compute, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
-import { RecordWalk } from '../../log/compaction/record-walk.ts'
-import { sealBatch } from '../../wire/build-batch.ts'
+import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
+import { RecordIterator } from '../../log/compaction/record-walk.ts'
+import { updateBatchCrc } from '../../wire/build-batch.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { type BatchHeader, batchHeaderBytes, batchPrefixBytes, codecOfBatch } from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
@@ -58,12 +58,12 @@ export class QueueBatch {
     const codec = codecOfBatch(this.header)
     try {
       if (codec === null) throw new ProtocolError('the codec is unknown')
-      const body = await compute.decompress(codec, ropeOf(this.bytes.subarray(batchHeaderBytes)), unfoldedBytesMax)
+      const body = await compute.decompress(codec, ropeOf(this.bytes.subarray(batchHeaderBytes)), decompressedBytesMax)
       if (this.#opened !== null) return 0
       this.#opened = open(this.header, body)
       return body.length
     } catch (error) {
-      if (!(error instanceof ProtocolError || neverUnfolds(error))) throw error
+      if (!(error instanceof ProtocolError || isPermanentDecompressionError(error))) throw error
       this.#opened = 'corrupt'
       return 0
     }
@@ -128,7 +128,7 @@ export class QueueBatch {
     batch.writeInt32BE(batch.length - batchPrefixBytes, 8)
     batch.writeInt32BE(opened.offsetDeltas[behind - 1] as number, 23)
     batch.writeInt32BE(behind - place, 57)
-    return sealBatch(batch)
+    return updateBatchCrc(batch)
   }
 
   #records(): Opened | null {
@@ -150,7 +150,7 @@ export class QueueBatch {
 function open(header: BatchHeader, body: Buffer): Opened | 'corrupt' {
   const offsetDeltas: number[] = []
   const starts = [0]
-  const walk = new RecordWalk(body)
+  const walk = new RecordIterator(body)
   try {
     for (let last = -1; !walk.isOver; last = walk.offsetDelta) {
       walk.next()

@@ -16,7 +16,7 @@ import type { QueueBatch } from './queue-batch.ts'
 /** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */
 export const delayHeader = 'tidelog-deliver-after'
 
-export interface Wanted {
+export interface TakeLimits {
   readonly recordsMax: number
   readonly bytesMax: number
   /** If true, the first batch or record is returned even if it exceeds `bytesMax`. */
@@ -33,7 +33,7 @@ export interface Piece extends Range {
   readonly batch: QueueBatch
 }
 
-export interface QueueReaderParts {
+export interface QueueReaderDeps {
   readonly core: Queue
   readonly partition: PartitionStore
   readonly cache: BatchCache
@@ -48,7 +48,7 @@ const readBytesMax = 1 << 20
 const recordBytesGuess = 256
 
 export class QueueReader {
-  readonly #parts: QueueReaderParts
+  readonly #parts: QueueReaderDeps
   isCommitted = false
   hasDelays = false
   badDelayHeaders = 0
@@ -58,7 +58,7 @@ export class QueueReader {
    */
   #countedTo = 0
 
-  constructor(parts: QueueReaderParts) {
+  constructor(parts: QueueReaderDeps) {
     this.#parts = parts
   }
 
@@ -94,7 +94,7 @@ export class QueueReader {
    * Returns the batch pieces of the first ready records, up to the given limits. Returns a miss only if no piece was
    * found before it.
    */
-  async pieces({ recordsMax, bytesMax, minOne, as }: Wanted): Promise<readonly Piece[] | ReadMiss> {
+  async pieces({ recordsMax, bytesMax, minOne, as }: TakeLimits): Promise<readonly Piece[] | ReadMiss> {
     const pieces: Piece[] = []
     const or = (miss: ReadMiss) => (pieces.length > 0 ? pieces : miss)
     const { end } = this

@@ -8,9 +8,9 @@ import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { type LookUps, RecordTimes } from '../records/record-times.ts'
+import { type LookupBudget, RecordTimestampCache } from '../records/record-times.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
-import { LedQueue, type Locked, searchMsMax } from './led-queue.ts'
+import { type Locked, QueueDriver, searchMsMax } from './led-queue.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
   type acknowledgeApi,
@@ -44,10 +44,10 @@ const letterAgainMs = 20
  */
 const scrapeLookUpsMax = 200
 
-export class ReceiptLeader {
+export class ReceiptDelivery {
   readonly #queues: LoadedQueues
   readonly #clock: Clock
-  readonly #times = new RecordTimes()
+  readonly #times = new RecordTimestampCache()
 
   constructor(queues: LoadedQueues, clock: Clock) {
     this.#queues = queues
@@ -89,7 +89,7 @@ export class ReceiptLeader {
     receipts,
   }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
-    const used = new Map<number, LedQueue | undefined>()
+    const used = new Map<number, QueueDriver | undefined>()
     const queueOf = (index: number) => {
       if (used.has(index)) return used.get(index)
       const partition = this.#queues.led({ topicId, partition: index })
@@ -98,7 +98,7 @@ export class ReceiptLeader {
       used.set(index, queue)
       return queue
     }
-    const changed = new Set<LedQueue>()
+    const changed = new Set<QueueDriver>()
     const outcomes = receipts.map(({ partition, offset: from, ownerEpoch, lockId, action, delayMs }) => {
       const queue = queueOf(partition)
       const type = receiptActions[action]
@@ -131,7 +131,7 @@ export class ReceiptLeader {
       const queue = !isStored
         ? null
         : await (isScrape ? this.#queues.observe(groupId, id) : this.#queues.open(groupId, id, null))
-      if (queue instanceof LedQueue) return this.#describe(queue, lookUps)
+      if (queue instanceof QueueDriver) return this.#describe(queue, lookUps)
       if (queue !== null && queue.error !== 'OFFSET_NOT_AVAILABLE') return { ...noCounts, ...coded(queue) }
       const partition = this.#queues.led(id)
       return 'error' in partition
@@ -143,7 +143,7 @@ export class ReceiptLeader {
 
   async retry({ groupId, offsets, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
     const queue = await this.#queues.open(groupId, id, null)
-    if (!(queue instanceof LedQueue))
+    if (!(queue instanceof QueueDriver))
       return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
     // A dead letter is visible shortly before its record is finished, and for longer after a crash. Wait, because such
     // a record cannot be retried yet.
@@ -165,19 +165,19 @@ export class ReceiptLeader {
     const opened = await Promise.all(
       partitions.map(partition => this.#queues.open(groupId, { topicId, partition }, 'earliest')),
     )
-    const queues = opened.filter(one => one instanceof LedQueue)
-    return { queues, failed: opened.find((one): one is Failure => !(one instanceof LedQueue)) ?? null }
+    const queues = opened.filter(one => one instanceof QueueDriver)
+    return { queues, failed: opened.find((one): one is Failure => !(one instanceof QueueDriver)) ?? null }
   }
 
   /**
    * Locks records for one take from the queues in `turn`. Rotates `turn`, and removes the queues that have no records
    * left.
    */
-  async #fill(turn: LedQueue[], take: Take, filled: { records: number; bytes: number }, untilMs: number) {
+  async #fill(turn: QueueDriver[], take: Take, filled: { records: number; bytes: number }, untilMs: number) {
     const records: TakenRecord[] = []
     let bytesMax = take.bytesMax
     for (let left = turn.length; left > 0 && records.length < take.recordsMax && bytesMax > 0; left--) {
-      const queue = turn.shift() as LedQueue
+      const queue = turn.shift() as QueueDriver
       const minOne = records.length === 0
       const wanted = { recordsMax: take.recordsMax - records.length, bytesMax, minOne, as: 'records' } as const
       let isAlone = false
@@ -205,7 +205,7 @@ export class ReceiptLeader {
     return records
   }
 
-  async #describe(queue: LedQueue, lookUps: LookUps): Promise<Described> {
+  async #describe(queue: QueueDriver, lookUps: LookupBudget): Promise<Described> {
     await queue.lookAhead()
     queue.tick()
     const endOffset = queue.reader.end
@@ -221,7 +221,7 @@ export class ReceiptLeader {
     }
   }
 
-  async #describeNew(groupId: string, partition: PartitionStore, lookUps: LookUps): Promise<Described> {
+  async #describeNew(groupId: string, partition: PartitionStore, lookUps: LookupBudget): Promise<Described> {
     const unknown = failure('OFFSET_NOT_AVAILABLE', "The leader does not know the partition's offsets at the moment.")
     if (!partition.isReady) return { ...noCounts, ...coded(unknown) }
     try {
@@ -235,7 +235,7 @@ export class ReceiptLeader {
     }
   }
 
-  async #ageOf(partition: PartitionStore, offset: number | null, lookUps: LookUps): Promise<number> {
+  async #ageOf(partition: PartitionStore, offset: number | null, lookUps: LookupBudget): Promise<number> {
     if (offset === null) return 0
     const timeMs = await this.#times.of(partition, offset as Offset, partition, lookUps)
     return timeMs === null || Number.isNaN(timeMs) ? -1 : Math.max(Math.floor(this.#clock.nowMs() - timeMs), 0)
@@ -265,7 +265,7 @@ const noCounts: Described = {
  * Appends the locked records to `records`, and returns their size. A record that does not decode counts as a failed
  * delivery.
  */
-function decode(queue: LedQueue, { taken, pieces }: Locked, records: TakenRecord[]): number {
+function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRecord[]): number {
   const { ownerEpoch, config } = queue
   const { lockId } = taken
   const partition = queue.partition.index
@@ -295,6 +295,6 @@ function decode(queue: LedQueue, { taken, pieces }: Locked, records: TakenRecord
   return bytes
 }
 
-function readFailure({ readError, partition }: LedQueue): Failure {
+function readFailure({ readError, partition }: QueueDriver): Failure {
   return failure(readError, `The next records of partition ${partition.index} cannot be read: ${readError}.`)
 }

@@ -14,14 +14,14 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
 import { addressOf, outdatedAmong } from './dead-letters.ts'
-import { failureIn, type Leaders, leaderSilent } from './leaders.ts'
+import { failureIn, leaderSilent, type QueueLeaderRouter } from './leaders.ts'
 import { withAction } from './messages.ts'
 
-export interface RetryParts {
+export interface DeadLetterRetryDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly store: QueueStore
-  readonly leaders: Leaders
+  readonly leaders: QueueLeaderRouter
   /** Returns the authorization error if the caller may not read the topic, otherwise null. */
   refuseSource(topic: string): Failure | null
 }
@@ -44,11 +44,11 @@ const lettersLocked = failure(
 )
 
 export async function retryDeadLetters(
-  parts: RetryParts,
+  parts: DeadLetterRetryDeps,
   groupId: string,
   letterTopic: Topic,
 ): Promise<Outcome<Retried>> {
-  const retry = new Retry(parts, groupId, letterTopic)
+  const retry = new DeadLetterRetry(parts, groupId, letterTopic)
   const failed = await retry.run()
   const { retried, skipped } = retry
   if (failed === null) return { error: 'NONE', retried, skipped }
@@ -57,15 +57,15 @@ export async function retryDeadLetters(
     : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
 }
 
-class Retry {
+class DeadLetterRetry {
   retried = 0
   skipped = 0
-  readonly #parts: RetryParts
+  readonly #parts: DeadLetterRetryDeps
   readonly #groupId: string
   readonly #letterTopic: Topic
   readonly #letterQueues: { readonly groupId: string; readonly topicId: Topic['id'] }
 
-  constructor(parts: RetryParts, groupId: string, letterTopic: Topic) {
+  constructor(parts: DeadLetterRetryDeps, groupId: string, letterTopic: Topic) {
     this.#parts = parts
     this.#groupId = groupId
     this.#letterTopic = letterTopic

@@ -6,7 +6,7 @@ import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queu
 import { type Clock, sleep } from '../../io/clock.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 
-export interface Changing {
+export interface ChangeSource {
   /** Returns the next change to store, or null. Its outcome is reported through `written`, `delayed` or `refused`. */
   nextWrite(): QueueWrite | null
   written(): void
@@ -15,7 +15,7 @@ export interface Changing {
   refused(): void
 }
 
-export interface RoundsParts {
+export interface QueueWriteRoundsDeps {
   readonly store: QueueStore
   readonly clock: Clock
   readonly fail: (error: unknown) => void
@@ -25,21 +25,21 @@ export interface RoundsParts {
 const roundBytesMax = 512 << 10
 const retryMs = 50
 
-export class Rounds {
-  readonly #parts: RoundsParts
+export class QueueWriteRounds {
+  readonly #parts: QueueWriteRoundsDeps
   /**
    * The queues with unsent changes, by group. An entry exists while the group has a round in flight or about to begin.
    */
-  readonly #changing = new Map<string, Set<Changing>>()
+  readonly #changing = new Map<string, Set<ChangeSource>>()
   readonly #running = new Set<Promise<void>>()
   #round = 0
   #isClosed = false
 
-  constructor(parts: RoundsParts) {
+  constructor(parts: QueueWriteRoundsDeps) {
     this.#parts = parts
   }
 
-  add(groupId: string, queue: Changing): void {
+  add(groupId: string, queue: ChangeSource): void {
     if (this.#changing.get(groupId)?.add(queue) !== undefined) return
     const queues = new Set([queue])
     this.#changing.set(groupId, queues)
@@ -64,8 +64,8 @@ export class Rounds {
     return 'flushed'
   }
 
-  async #run(groupId: string, queues: Set<Changing>): Promise<void> {
-    let writes = new Map<Changing, QueueWrite>()
+  async #run(groupId: string, queues: Set<ChangeSource>): Promise<void> {
+    let writes = new Map<ChangeSource, QueueWrite>()
     try {
       // Yield once, so that the remaining changes of the same request join this round.
       await null
@@ -82,7 +82,7 @@ export class Rounds {
   }
 
   /** Removes each change from `writes` when it has an outcome. */
-  async #send(groupId: string, round: number, writes: Map<Changing, QueueWrite>): Promise<void> {
+  async #send(groupId: string, round: number, writes: Map<ChangeSource, QueueWrite>): Promise<void> {
     const { store, clock } = this.#parts
     while (writes.size > 0) {
       const errors = await store.write(groupId, round, [...writes.values()])
@@ -98,8 +98,8 @@ export class Rounds {
   }
 }
 
-function collect(queues: Set<Changing>): Map<Changing, QueueWrite> {
-  const writes = new Map<Changing, QueueWrite>()
+function collect(queues: Set<ChangeSource>): Map<ChangeSource, QueueWrite> {
+  const writes = new Map<ChangeSource, QueueWrite>()
   let bytes = 0
   for (const queue of queues) {
     if (bytes >= roundBytesMax) break

@@ -23,16 +23,16 @@ import {
   type TakenRecord,
   type TakeRequest,
 } from './api.ts'
-import { byLeader, failureIn, type Leaders } from './leaders.ts'
+import { byLeader, failureIn, type QueueLeaderRouter } from './leaders.ts'
 import { itemsMax, parseReceipt, receiptActions } from './messages.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './take-pool.ts'
 
-export interface QueueServiceParts {
+export interface QueueServiceDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly store: QueueStore
-  readonly leaders: Leaders
+  readonly leaders: QueueLeaderRouter
   configOf(groupId: string): ShareGroupConfig
   take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure>
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
@@ -64,10 +64,10 @@ const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic
 const done = { error: 'NONE', lockMs: 0 } as const
 
 export class QueueService implements Queues {
-  readonly #parts: QueueServiceParts
+  readonly #parts: QueueServiceDeps
   readonly #caller: QueueCaller
 
-  constructor(parts: QueueServiceParts, caller: QueueCaller) {
+  constructor(parts: QueueServiceDeps, caller: QueueCaller) {
     this.#parts = parts
     this.#caller = caller
   }
@@ -249,7 +249,7 @@ function noCoordinator(groupId: string, error: KafkaErrorName): Failure {
   return failure(error, `The coordinator of group ${groupId} does not respond; try again.`)
 }
 
-type Told = NonNullable<Awaited<ReturnType<Leaders['describe']>>>['partitions'][number]
+type Told = NonNullable<Awaited<ReturnType<QueueLeaderRouter['describe']>>>['partitions'][number]
 
 function countsOf(told: Told): QueueDescription['counts'] {
   const { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting, deadLetterProblem, badDelayHeaders } =

@@ -7,14 +7,14 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { Failure } from './api.ts'
 import type { AcknowledgedRange, Acquired, AcquireRequest, LeaderQueues, Member, QueuePartition } from './leader-api.ts'
-import { LedQueue, type Locked } from './led-queue.ts'
+import { type Locked, QueueDriver } from './led-queue.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { untilCalled } from './waits.ts'
 
 /** Indexed by their wire codes. */
 const acknowledgeTypes: readonly AcknowledgeType[] = ['gap', 'accept', 'release', 'reject', 'renew']
 
-export class ShareLeader implements LeaderQueues {
+export class ShareFetchDelivery implements LeaderQueues {
   readonly #queues: LoadedQueues
   readonly #clock: Clock
 
@@ -29,7 +29,7 @@ export class ShareLeader implements LeaderQueues {
     for (;;) {
       const opening = partitions.map(id => this.#queues.open(groupId, id, 'latest'))
       const opened = await Promise.all(opening)
-      const queues = opened.filter(one => one instanceof LedQueue)
+      const queues = opened.filter(one => one instanceof QueueDriver)
       const { acquired, hasNews } = await this.#acquireNow(request, opened)
       const leftMs = untilMs - this.#clock.monotonicMs()
       if (hasNews || leftMs <= 0 || signal.aborted || request.recordsMax <= 0) {
@@ -79,15 +79,15 @@ export class ShareLeader implements LeaderQueues {
 
   async #acquireNow(
     { memberId, isRecordLimit, signal, memory, ...limits }: AcquireRequest,
-    opened: readonly (LedQueue | Failure)[],
+    opened: readonly (QueueDriver | Failure)[],
   ) {
     const as = isRecordLimit ? 'cut batches' : 'batches'
     let { recordsMax } = limits
     let bytesMax = Math.min(limits.bytesMax, memory?.roomBytes ?? limits.bytesMax)
     const acquired: Acquired[] = []
-    const locks: [LedQueue, Locked][] = []
+    const locks: [QueueDriver, Locked][] = []
     for (const queue of opened) {
-      if (!(queue instanceof LedQueue)) {
+      if (!(queue instanceof QueueDriver)) {
         acquired.push(nothing(coordinatorMoved.has(queue.error) ? 'NOT_LEADER_OR_FOLLOWER' : queue.error))
         continue
       }
@@ -115,7 +115,7 @@ export class ShareLeader implements LeaderQueues {
 
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
-function undo(queue: LedQueue, { taken }: Locked): void {
+function undo(queue: QueueDriver, { taken }: Locked): void {
   queue.core.undoTake(taken)
   queue.settle()
 }

@@ -23,7 +23,7 @@ export interface SessionUpdate {
   readonly connection: AbortSignal
 }
 
-export interface ShareSessionsParts {
+export interface ShareSessionsDeps {
   readonly sessionsMax: (groupId: string) => number
   readonly onEnd: (member: Member) => void
   /** Overrides the limit on partitions in all sessions, for tests. */
@@ -47,12 +47,12 @@ export const partitionKey = ({ topicId, partition }: QueuePartition): string => 
 const memberKey = ({ groupId, memberId }: Member): string => `${memberId.length} ${memberId}${groupId}`
 
 export class ShareSessions {
-  readonly #parts: ShareSessionsParts
+  readonly #parts: ShareSessionsDeps
   readonly #sessions = new Map<string, Session>()
   readonly #byConnection = new WeakMap<AbortSignal, Set<Session>>()
   #partitionCount = 0
 
-  constructor(parts: ShareSessionsParts) {
+  constructor(parts: ShareSessionsDeps) {
     this.#parts = parts
   }
 

@@ -8,12 +8,12 @@ import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
-import { failureIn, type Leaders } from './leaders.ts'
+import { failureIn, type QueueLeaderRouter } from './leaders.ts'
 
-export interface TakePoolParts {
+export interface WaitingTakesDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly leaders: Leaders
+  readonly leaders: QueueLeaderRouter
   /** Frees the locks of records whose take has ended. */
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. */
@@ -56,8 +56,8 @@ const leaderlessMsMax = 1_900
 const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
-export class TakePool {
-  readonly #parts: TakePoolParts
+export class WaitingTakes {
+  readonly #parts: WaitingTakesDeps
   readonly #groupId: string
   readonly #topicId: TopicId
   /** In order of arrival. */
@@ -75,7 +75,7 @@ export class TakePool {
   #turn = 0
   #isScheduled = false
 
-  constructor(parts: TakePoolParts, groupId: string, topicId: TopicId) {
+  constructor(parts: WaitingTakesDeps, groupId: string, topicId: TopicId) {
     this.#parts = parts
     this.#groupId = groupId
     this.#topicId = topicId

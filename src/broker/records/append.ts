@@ -24,7 +24,7 @@ import {
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import { walkRecords } from '../../wire/records.ts'
-import { isTimely, whyUntimely } from '../../wire/timestamp-rules.ts'
+import { isTimestampInRange, timestampRangeError } from '../../wire/timestamp-rules.ts'
 import { type BatchRules, type RefusedBatch, validateBatch } from '../../wire/validate-batch.ts'
 import type { TransactionalAppends, TransactionalBatch } from './transactional-appends.ts'
 
@@ -165,8 +165,8 @@ function recordErrorsOf(records: Rope | null, batch: RefusedBatch, rules: BatchR
   const errors: RecordError[] = []
   try {
     walkRecords(header, sliceRope(records, batchHeaderBytes, header.bytes), (offset, timestampMs) => {
-      if (timestampMs !== noTimestamp && !isTimely(timestampMs, rules)) {
-        errors.push({ batchIndex: offset, batchIndexErrorMessage: whyUntimely(timestampMs, rules) })
+      if (timestampMs !== noTimestamp && !isTimestampInRange(timestampMs, rules)) {
+        errors.push({ batchIndex: offset, batchIndexErrorMessage: timestampRangeError(timestampMs, rules) })
       }
       return errors.length < recordErrorsMax
     })

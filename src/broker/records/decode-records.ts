@@ -5,7 +5,7 @@
 import { advance, type Offset } from '../../base/ids.ts'
 import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { AbortedTransaction } from '../../engine/api/storage.ts'
-import { type Compute, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -54,7 +54,7 @@ export async function decodeRecords(
     const end = advance(header.baseOffset, header.lastOffsetDelta + 1)
     const isLeftOut = isHidden(header) || (header.attributes & controlBit) !== 0
     if (end <= next) continue
-    const unfolded = isLeftOut ? [] : await unfold(header, body, compute)
+    const unfolded = isLeftOut ? [] : await decodeBatch(header, body, compute)
     if (typeof unfolded === 'string') return { records, next, damage: { why: unfolded, next: end } }
     for (const record of unfolded) {
       if (record.offset < next) continue
@@ -63,7 +63,7 @@ export async function decodeRecords(
       next = advance(record.offset, 1)
     }
     next = end
-    bytes += unfolded.length === 0 ? 0 : unfoldedBytesOf(unfolded)
+    bytes += unfolded.length === 0 ? 0 : decompressedBytesOf(unfolded)
   }
   return { records, next, damage: null }
 }
@@ -89,22 +89,22 @@ export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: Batch
  * Returns a batch's records, or the reason why they cannot be decoded. That is the producer's fault: the broker stores
  * batches without parsing them.
  */
-async function unfold(header: BatchHeader, body: Rope, compute: Compute): Promise<KafkaRecord[] | string> {
+async function decodeBatch(header: BatchHeader, body: Rope, compute: Compute): Promise<KafkaRecord[] | string> {
   const codec = codecOfBatch(header)
   if (codec === null) return 'the batch is compressed in an unknown way'
   try {
     // Copy the bytes, because the log reuses its memory.
     const plain =
-      codec === 'none' ? Buffer.concat(body.chunks) : await compute.decompress(codec, body, unfoldedBytesMax)
+      codec === 'none' ? Buffer.concat(body.chunks) : await compute.decompress(codec, body, decompressedBytesMax)
     return readRecords(header, ropeOf(plain))
   } catch (error) {
-    if (error instanceof ProtocolError || neverUnfolds(error)) return error.message
+    if (error instanceof ProtocolError || isPermanentDecompressionError(error)) return error.message
     throw error
   }
 }
 
 /** Approximate size of the records: only keys and values are counted. */
-function unfoldedBytesOf(records: readonly KafkaRecord[]): number {
+function decompressedBytesOf(records: readonly KafkaRecord[]): number {
   let bytes = 0
   for (const { key, value } of records) bytes += (key?.length ?? 0) + (value?.length ?? 0)
   return bytes

@@ -10,7 +10,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { settle } from '../testing/test-broker.ts'
 import { TestStorage } from '../testing/test-storage.ts'
-import { type AnswerMemory, readInOrder, wantedFrom } from './fetch-read.ts'
+import { type ResponseMemory, readInOrder, wantedFrom } from './fetch-read.ts'
 
 /** What a partition was asked for, and has not answered. */
 interface Asked {
@@ -30,7 +30,7 @@ async function fetchOf({
   partitions: number
   bytesMax: number
   each: number
-  memory?: AnswerMemory
+  memory?: ResponseMemory
 }) {
   const asked: Asked[] = []
   const released: number[] = []
@@ -123,7 +123,7 @@ test('a read ahead that fails before its turn fails the fetch when it comes to i
 })
 
 /** Room for so much, for whoever asks first. */
-class Memory implements AnswerMemory {
+class Memory implements ResponseMemory {
   readonly #bytesMax: number
   usedBytes = 0
 

@@ -9,7 +9,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 
-export interface Wanted {
+export interface PartitionRead {
   /** Null if the partition cannot be read; `error` says why. */
   readonly partition: PartitionStore | null
   readonly error: KafkaErrorName
@@ -25,14 +25,14 @@ export interface Wanted {
   /** True if this node serves the read as a follower. */
   readonly isFollowed: boolean
   /** The result to return if the consumer is redirected to another node. */
-  readonly referral?: Found
+  readonly referral?: ReadResult
 }
 
 /**
  * Whether the partition has the same leader and epoch as at the lookup, and, for a follower read, this node is still a
  * read replica.
  */
-export function isLedAsFound({ partition, leader, leaderEpoch, isFollowed }: Wanted): boolean {
+export function isLedAsFound({ partition, leader, leaderEpoch, isFollowed }: PartitionRead): boolean {
   if (partition === null) return true
   if (isFollowed && !partition.isReadReplica) return false
   return partition.leaderEpoch === leaderEpoch && partition.leader === leader
@@ -43,12 +43,12 @@ export function wantedFrom(
   from: Offset,
   bytesMax: number,
   { isCommitted = false, isUnseen = false, isFollowed = false } = {},
-): Wanted {
+): PartitionRead {
   const { leader, leaderEpoch } = partition
   return { partition, error: 'NONE', from, bytesMax, isCommitted, isUnseen, leader, leaderEpoch, isFollowed }
 }
 
-export function notWanted(error: KafkaErrorName, from: Offset): Wanted {
+export function notWanted(error: KafkaErrorName, from: Offset): PartitionRead {
   return {
     partition: null,
     error,
@@ -63,17 +63,17 @@ export function notWanted(error: KafkaErrorName, from: Offset): Wanted {
 }
 
 /** Returns the end of the offsets that the consumer may see at its isolation level. */
-export function readableEnd(partition: PartitionStore, { isCommitted }: Wanted): Offset {
+export function readableEnd(partition: PartitionStore, { isCommitted }: PartitionRead): Offset {
   return (isCommitted ? partition.lastStableOffset : null) ?? partition.highWatermark
 }
 
-const unbounded: AnswerMemory = {
+const unbounded: ResponseMemory = {
   roomBytes: Number.POSITIVE_INFINITY,
   charge: () => undefined,
   release: () => undefined,
 }
 
-export interface Found {
+export interface ReadResult {
   readonly error: KafkaErrorName
   readonly records: Rope
   /** The aborted transactions in `records`, which the consumer must skip. Only for `read_committed`. */
@@ -103,12 +103,12 @@ export interface Found {
  * are charged to `memory` until they are released, and are limited by its free space.
  */
 export async function readInOrder(
-  wanted: readonly Wanted[],
+  wanted: readonly PartitionRead[],
   bytesMax: number,
   changed: ReadonlySet<number>,
-  memory: AnswerMemory = unbounded,
-): Promise<Found[]> {
-  const found: Found[] = []
+  memory: ResponseMemory = unbounded,
+): Promise<ReadResult[]> {
+  const found: ReadResult[] = []
   let left = Math.min(bytesMax, memory.roomBytes)
   let first = true
   const patience = { spentMs: 0 }
@@ -155,11 +155,11 @@ interface Reading {
 }
 
 function begin(
-  want: Wanted,
+  want: PartitionRead,
   left: number,
   minOne: boolean,
   patience: { spentMs: number },
-  memory: AnswerMemory,
+  memory: ResponseMemory,
 ): Reading {
   const partition = want.partition!
   const { lastStableOffset } = partition
@@ -182,7 +182,7 @@ const readBytesMax = 4 << 20
  * Afterwards the actual size stays charged until the records are released.
  */
 function charged(
-  memory: AnswerMemory,
+  memory: ResponseMemory,
   bytesMax: number,
   read: () => ReadOutcome | Promise<ReadOutcome>,
 ): ReadOutcome | Promise<ReadOutcome> {
@@ -215,7 +215,7 @@ function charged(
   }
 }
 
-function foundOf(outcome: ReadOutcome & Pick<Found, 'aborted'>, lastStableOffset: number): Found {
+function foundOf(outcome: ReadOutcome & Pick<ReadResult, 'aborted'>, lastStableOffset: number): ReadResult {
   const { error, records, highWatermark, logStartOffset, release, aborted, isLate } = outcome
   if (aborted !== undefined || isLate !== undefined) return { ...outcome, lastStableOffset }
   // The fields are listed explicitly because an object spread is many times slower.
@@ -236,7 +236,7 @@ async function committedOnly(
   from: Offset,
   to: Offset,
   outcome: ReadOutcome,
-): Promise<ReadOutcome & Pick<Found, 'aborted'>> {
+): Promise<ReadOutcome & Pick<ReadResult, 'aborted'>> {
   const nothing = () => {
     outcome.release?.()
     const { error, highWatermark, logStartOffset } = outcome
@@ -285,28 +285,34 @@ export function wholeBatches(records: Rope, limit = Number.POSITIVE_INFINITY): {
 }
 
 /** Reports the last stable offset as the high watermark, for `read_committed` callers. */
-export function upToStable(found: Found): Found {
+export function upToStable(found: ReadResult): ReadResult {
   return { ...found, highWatermark: found.lastStableOffset }
 }
 
 /** Releases a result's records, and returns the result without them. */
-export function withoutRecords({ error, highWatermark, lastStableOffset, logStartOffset, release }: Found): Found {
+export function withoutRecords({
+  error,
+  highWatermark,
+  lastStableOffset,
+  logStartOffset,
+  release,
+}: ReadResult): ReadResult {
   release?.()
   return { error, records: emptyRope, highWatermark, lastStableOffset, logStartOffset }
 }
 
-export function bytesOf(found: readonly Found[]): number {
+export function bytesOf(found: readonly ReadResult[]): number {
   let bytes = 0
   for (const { records } of found) bytes += records.length
   return bytes
 }
 
-export function nothingFound(error: KafkaErrorName): Found {
+export function nothingFound(error: KafkaErrorName): ReadResult {
   return { error, records: emptyRope, highWatermark: -1, lastStableOffset: -1, logStartOffset: -1 }
 }
 
 /** Returns the empty result if this node leads the partition and the consumer is at its end, otherwise null. */
-export function foundAtEnd(want: Wanted): Found | null {
+export function foundAtEnd(want: PartitionRead): ReadResult | null {
   const found = want.partition === null || want.isFollowed ? null : withoutReading(want, 1, true, false)
   return found?.error === 'NONE' ? found : null
 }
@@ -315,7 +321,7 @@ export function foundAtEnd(want: Wanted): Found | null {
  * Returns the result if no read is needed, otherwise null. Most partitions in most fetches have no new records, and
  * cost only a comparison.
  */
-function withoutReading(want: Wanted, left: number, first: boolean, changed: boolean): Found | null {
+function withoutReading(want: PartitionRead, left: number, first: boolean, changed: boolean): ReadResult | null {
   const { partition } = want
   if (partition === null) return want.referral ?? nothingFound(want.error)
   const { highWatermark, lastStableOffset, logStartOffset } = partition
@@ -330,7 +336,7 @@ function withoutReading(want: Wanted, left: number, first: boolean, changed: boo
 }
 
 /** The memory budget for records in responses to clients. */
-export interface AnswerMemory {
+export interface ResponseMemory {
   /** How many bytes may be read for a response now. One batch is always allowed, whatever its size. */
   readonly roomBytes: number
   charge(bytes: number): void

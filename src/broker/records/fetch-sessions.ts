@@ -12,7 +12,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type FetchPartition, IdlePartitions } from './idle-partitions.ts'
-import { RepeatedFetches } from './repeated-fetches.ts'
+import { SessionlessFetchCache } from './repeated-fetches.ts'
 
 export interface FetchSession {
   readonly id: number
@@ -41,7 +41,7 @@ const partitionsMaxDefault = 500_000
 
 export class FetchSessions {
   /** The last fetches of consumers that have no session. */
-  readonly repeated = new RepeatedFetches()
+  readonly repeated = new SessionlessFetchCache()
   readonly #clock: Clock
   readonly #random: Random
   readonly #sessionsMax: number

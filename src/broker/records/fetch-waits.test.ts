@@ -5,16 +5,16 @@ import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { settle } from '../testing/test-broker.ts'
 import { TestStorage } from '../testing/test-storage.ts'
-import { type Found, readInOrder, wantedFrom } from './fetch-read.ts'
-import { FetchWaits } from './fetch-waits.ts'
+import { type ReadResult, readInOrder, wantedFrom } from './fetch-read.ts'
+import { DelayedFetches } from './fetch-waits.ts'
 
 async function waiting(watchedMax: number, partitions: number) {
   const clock = new ManualClock()
   const storage = await TestStorage.open(clock, brokerConfigs())
   const topic = await storage.add('t', partitions)
   const wanted = topic.partitions.map(partition => wantedFrom(partition, offset(0), 1_000))
-  const found: Found[] = await readInOrder(wanted, 1_000, new Set())
-  const waits = new FetchWaits(clock, watchedMax)
+  const found: ReadResult[] = await readInOrder(wanted, 1_000, new Set())
+  const waits = new DelayedFetches(clock, watchedMax)
   const signal = new AbortController().signal
   const until = (waitMs: number, bytesMissing = 1) => waits.until({ wanted, found, bytesMissing, waitMs, signal })
   return { clock, topic, waits, until }

@@ -7,13 +7,13 @@ import type { Offset } from '../../base/ids.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
-import { type Found, isLedAsFound, readableEnd, type Wanted, wholeBatches } from './fetch-read.ts'
+import { isLedAsFound, type PartitionRead, type ReadResult, readableEnd, wholeBatches } from './fetch-read.ts'
 import type { IdlePartitions } from './idle-partitions.ts'
 
 export interface WaitRequest {
-  readonly wanted: readonly Wanted[]
+  readonly wanted: readonly PartitionRead[]
   /** The results of the read that preceded the wait. */
-  readonly found: readonly Found[]
+  readonly found: readonly ReadResult[]
   /**
    * The fetch's idle partitions. When one changes, it is watched like those in `wanted`, and gets the next index after
    * them.
@@ -30,7 +30,7 @@ const watchedMaxDefault = 500_000
 /** Above that limit a fetch watches no partitions, and waits at most this long. */
 const unwatchedWaitMs = 500
 
-export class FetchWaits {
+export class DelayedFetches {
   readonly #clock: Clock
   readonly #watchedMax: number
   #watched = 0
@@ -52,7 +52,7 @@ export class FetchWaits {
   async until(request: WaitRequest): Promise<ReadonlySet<number>> {
     const { wanted, found, signal } = request
     const crowded = this.#watched + wanted.length > this.#watchedMax
-    const wait = new FetchWait(request.bytesMissing)
+    const wait = new DelayedFetch(request.bytesMissing)
     const end = () => wait.end()
     const timer = this.#clock.setTimer(crowded ? Math.min(request.waitMs, unwatchedWaitMs) : request.waitMs, end)
     const stopListening = onAbort(signal, end)
@@ -74,13 +74,13 @@ export class FetchWaits {
 interface Watch {
   readonly place: number
   readonly partition: PartitionStore
-  readonly wanted: Wanted
+  readonly wanted: PartitionRead
   /** Bytes below this offset are already counted. */
   countedTo: Offset
   queued: boolean
 }
 
-class FetchWait {
+class DelayedFetch {
   readonly ended: Promise<ReadonlySet<number>>
   readonly #resolve: (changed: ReadonlySet<number>) => void
   readonly #reject: (error: unknown) => void
@@ -98,14 +98,14 @@ class FetchWait {
     this.#reject = reject
   }
 
-  watch(wanted: readonly Wanted[], found: readonly Found[], idle: IdlePartitions | null): void {
+  watch(wanted: readonly PartitionRead[], found: readonly ReadResult[], idle: IdlePartitions | null): void {
     let place = 0
     for (; place < wanted.length; place++) this.#watchOne(place, wanted[place]!, found[place]!, false)
     if (idle !== null)
       this.#unsubscribers.push(idle.onWake(one => this.#watchOne(place++, one.wanted, one.found, true)))
   }
 
-  #watchOne(place: number, want: Wanted, found: Found, hasChanged: boolean): void {
+  #watchOne(place: number, want: PartitionRead, found: ReadResult, hasChanged: boolean): void {
     const { partition, from } = want
     if (partition === null) return
     const seen = (want.isCommitted ? found.lastStableOffset : found.highWatermark) as Offset

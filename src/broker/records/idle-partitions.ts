@@ -8,7 +8,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
-import { type Found, isLedAsFound, type Wanted } from './fetch-read.ts'
+import { isLedAsFound, type PartitionRead, type ReadResult } from './fetch-read.ts'
 
 /** A consumer's fetch state for one partition. */
 export interface FetchPartition {
@@ -28,7 +28,7 @@ export interface FetchPartition {
   idle?: Idle | undefined
 }
 
-export function askedPartition(
+export function requestedPartition(
   topic: string,
   topicId: TopicId,
   asked: FetchRequest['topics'][number]['partitions'][number],
@@ -50,8 +50,8 @@ export function askedPartition(
 /** A partition's state at the time it became idle. */
 export interface Idle {
   readonly asked: FetchPartition
-  readonly wanted: Wanted
-  readonly found: Found
+  readonly wanted: PartitionRead
+  readonly found: ReadResult
   readonly unsubscribe: () => void
 }
 
@@ -109,7 +109,7 @@ export class IdlePartitions {
   }
 
   /** Marks an active partition as idle. The caller has just verified that the consumer is at its end. */
-  makeIdle(asked: FetchPartition, wanted: Wanted, found: Found): void {
+  makeIdle(asked: FetchPartition, wanted: PartitionRead, found: ReadResult): void {
     const idle = { asked, wanted, found, unsubscribe: wanted.partition!.onChange(() => this.activate(asked)) }
     asked.idle = idle
     this.#active.delete(asked)

@@ -8,7 +8,7 @@
  * from a batch that was still in the socket. It therefore holds the response back until the client has paused, so that
  * any later batch was sent after the error.
  */
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import { isBehindGap } from '../../engine/api/sequence-gap.ts'
 import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -16,7 +16,7 @@ import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
-import { ProducerPace } from './producer-pace.ts'
+import { GroupCommitEligibility } from './producer-pace.ts'
 
 /** Errors after which a client resends the same batch, and which are unrelated to its content. */
 export const retriable: ReadonlySet<KafkaErrorName> = new Set([
@@ -92,7 +92,7 @@ export interface QueuedInput {
 }
 
 /** A batch's position in the order of its connection. */
-export class BatchPlace implements BatchOrder {
+export class ProduceOrderSlot implements BatchOrder {
   readonly order: ProduceOrder
   readonly request: number
   readonly number: number
@@ -129,16 +129,16 @@ export class ProduceOrder {
   readonly id: number
   readonly #connection: QueuedInput
   readonly #clock: Clock
-  readonly #pace = new ProducerPace()
+  readonly #pace = new GroupCommitEligibility()
   #count = 0
   /** Numbers of the requests without a response, oldest first. */
   readonly #unanswered = new Set<number>()
   readonly #plain = new Map<string, PlainFence>()
-  readonly #sequenced = new NewestMap<string, SequenceFence>(fencesMax)
+  readonly #sequenced = new BoundedMap<string, SequenceFence>(fencesMax)
   /**
    * By producer and partition, the latest batch's sequence and how often in a row it was refused for a sequence gap.
    */
-  readonly #gaps = new NewestMap<string, { readonly sequence: number; readonly count: number }>(fencesMax)
+  readonly #gaps = new BoundedMap<string, { readonly sequence: number; readonly count: number }>(fencesMax)
   #refusals = 0
   #isWatching = false
 
@@ -164,15 +164,15 @@ export class ProduceOrder {
     return this.#count
   }
 
-  place(request: number, topic: string, index: number): BatchPlace {
-    return new BatchPlace(this, request, ++this.#count, topic, index)
+  place(request: number, topic: string, index: number): ProduceOrderSlot {
+    return new ProduceOrderSlot(this, request, ++this.#count, topic, index)
   }
 
   /**
    * Registers a new batch. Returns the error that it inherits from an earlier refused batch, or null. `partition` is
    * null if this node does not lead it.
    */
-  arrive(place: BatchPlace, header: BatchHeader, partition: PartitionStore | null): Refused | null {
+  arrive(place: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
     place.header = header
     if (isSequenced(header)) return this.#sequenced.size === 0 ? null : this.#arriveSequenced(place, header, partition)
     const fence = this.#plain.size === 0 ? undefined : this.#plain.get(keyOf(place))
@@ -184,7 +184,7 @@ export class ProduceOrder {
     return null
   }
 
-  #arriveSequenced(place: BatchPlace, header: BatchHeader, partition: PartitionStore | null): Refused | null {
+  #arriveSequenced(place: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
     const nowMs = this.#clock.monotonicMs()
     for (let one = this.#sequenced.oldest; one !== undefined && one[1].untilMs <= nowMs; one = this.#sequenced.oldest) {
       this.#sequenced.delete(one[0])
@@ -201,20 +201,20 @@ export class ProduceOrder {
     return isKnown ? null : fence.refusal
   }
 
-  refusalOf(place: BatchPlace): Refused | null {
+  refusalOf(place: ProduceOrderSlot): Refused | null {
     if (this.#plain.size === 0) return null
     const fence = this.#plain.get(keyOf(place))
     return fence !== undefined && covers(fence, place) ? fence.refusal : null
   }
 
-  noteRefusal(place: BatchPlace, refusal: Refused): void {
+  noteRefusal(place: ProduceOrderSlot, refusal: Refused): void {
     const { header } = place
     if (header === null || !retriable.has(refusal.error) || !this.#unanswered.has(place.request)) return
     if (isSequenced(header)) this.#fenceSequence(place, header, refusal)
     else this.#fencePlain(place, header, refusal)
   }
 
-  #fenceSequence(place: BatchPlace, { baseSequence }: BatchHeader, refusal: Refused): void {
+  #fenceSequence(place: ProduceOrderSlot, { baseSequence }: BatchHeader, refusal: Refused): void {
     const key = keyOf(place)
     const before = this.#sequenced.get(key)
     if (before !== undefined && place.number <= before.last) {
@@ -228,7 +228,7 @@ export class ProduceOrder {
     this.#sequenced.set(key, { refusal, first, last: Number.POSITIVE_INFINITY, sequence: baseSequence, untilMs })
   }
 
-  #fencePlain(place: BatchPlace, { baseTimestamp }: BatchHeader, refusal: Refused): void {
+  #fencePlain(place: ProduceOrderSlot, { baseTimestamp }: BatchHeader, refusal: Refused): void {
     const { number } = place
     const key = keyOf(place)
     const fence = this.#plain.get(key)
@@ -251,7 +251,7 @@ export class ProduceOrder {
    * error. On OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would bump its epoch and then duplicate the batches that were
    * written but not acknowledged.
    */
-  outcomeOf(place: BatchPlace, outcome: AppendOutcome): AppendOutcome {
+  outcomeOf(place: ProduceOrderSlot, outcome: AppendOutcome): AppendOutcome {
     const fence = this.#sequenced.size === 0 ? undefined : this.#sequenced.get(keyOf(place))
     const isCovered = fence !== undefined && covers(fence, place)
     if (outcome.error === 'NONE') {
@@ -270,7 +270,7 @@ export class ProduceOrder {
    * expires during its first request. It then retries the next batch until that expires too, for up to two minutes.
    * UNKNOWN_PRODUCER_ID makes it renumber its batches, which is safe because none of them is in the log.
    */
-  #isGapForGood(place: BatchPlace, refusal: Refused): boolean {
+  #isGapForGood(place: ProduceOrderSlot, refusal: Refused): boolean {
     const { header } = place
     if (header === null || (header.attributes & transactionalBit) !== 0) return false
     const key = keyOf(place)
@@ -376,9 +376,9 @@ export class ProduceOrders {
 
 const isSequenced = ({ producerId, baseSequence }: BatchHeader) => producerId >= 0 && baseSequence >= 0
 const stands = ({ last }: Fence) => last === Number.POSITIVE_INFINITY
-const covers = ({ first, last }: Fence, { number }: BatchPlace) => first < number && number <= last
+const covers = ({ first, last }: Fence, { number }: ProduceOrderSlot) => first < number && number <= last
 
-function keyOf({ topic, index, header }: BatchPlace): string {
+function keyOf({ topic, index, header }: ProduceOrderSlot): string {
   const producer = header !== null && isSequenced(header) ? `${header.producerId} ${header.producerEpoch}` : ''
   return `${index} ${producer}/${topic}`
 }

@@ -9,7 +9,7 @@ const promptMs = 10
 /** For this long after two of its requests overlapped, a producer counts as pipelining. */
 const overlapMs = 1000
 
-export class ProducerPace {
+export class GroupCommitEligibility {
   /** Whether the newest request's batches may wait. */
   mayWait = false
   /** Null before the first response. */

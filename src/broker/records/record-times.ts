@@ -2,18 +2,18 @@
  * Caches the timestamp of the first record at or after an offset. Every metrics scrape computes lag, and a lookup may
  * read from disk.
  *
- * Bounds: at most `rememberedMax` entries, with the oldest evicted first. Lookups are limited by the caller's `LookUps`
+ * Bounds: at most `rememberedMax` entries, with the oldest evicted first. Lookups are limited by the caller's `LookupBudget`
  * budget.
  */
 import type { Offset } from '../../base/ids.ts'
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 
 const rememberedMax = 20_000
 
 /** The remaining budget of timestamp lookups, shared by all work done for one request. */
-export interface LookUps {
+export interface LookupBudget {
   left: number
 }
 
@@ -27,14 +27,14 @@ interface Entry {
   storedBytes: number
 }
 
-export class RecordTimes {
-  readonly #entries = new NewestMap<string, Entry>(rememberedMax)
+export class RecordTimestampCache {
+  readonly #entries = new BoundedMap<string, Entry>(rememberedMax)
 
   /**
    * Returns the timestamp in ms since 1970, or `noNextRecord`. Returns null if it is unknown or the lookup budget is
    * used up.
    */
-  async of(partition: PartitionStore, offset: Offset, extent: Extent, lookUps: LookUps): Promise<number | null> {
+  async of(partition: PartitionStore, offset: Offset, extent: Extent, lookUps: LookupBudget): Promise<number | null> {
     const key = keyOf(partition, offset)
     const { highWatermark, storedBytes } = extent
     const known = this.#entries.get(key)

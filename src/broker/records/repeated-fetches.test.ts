@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { noTopicId } from '../../base/ids.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import { testConnection } from '../testing/test-broker.ts'
-import { RepeatedFetches } from './repeated-fetches.ts'
+import { SessionlessFetchCache } from './repeated-fetches.ts'
 
 function requestFor(indexes: readonly number[], topic = 't'): FetchRequest {
   const partitions = indexes.map(partition => ({
@@ -18,7 +18,7 @@ function requestFor(indexes: readonly number[], topic = 't'): FetchRequest {
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index)
 
 test('all connections together have a bound, and a connection holds only its last fetch, until it closes', () => {
-  const fetches = new RepeatedFetches(25)
+  const fetches = new SessionlessFetchCache(25)
   const closing = new AbortController()
   const first = { ...testConnection, signal: closing.signal }
   const second = { ...testConnection }
@@ -34,7 +34,7 @@ test('all connections together have a bound, and a connection holds only its las
 })
 
 test('a fetch that names a partition twice, or a topic that cannot exist, leaves nothing behind', () => {
-  const fetches = new RepeatedFetches()
+  const fetches = new SessionlessFetchCache()
   const connection = { ...testConnection }
   for (const odd of [requestFor([...upTo(12), 3]), requestFor(upTo(10), 'x'.repeat(250))]) {
     const { idle } = fetches.follow(connection, requestFor(upTo(10)), false)!

@@ -5,7 +5,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
-import { askedPartition, type FetchPartition, IdlePartitions } from './idle-partitions.ts'
+import { type FetchPartition, IdlePartitions, requestedPartition } from './idle-partitions.ts'
 
 /** With fewer partitions, checking them all is cheaper than remembering them. */
 const partitionsMin = 8
@@ -37,7 +37,7 @@ interface Remembered {
   byTopicId: boolean
 }
 
-export class RepeatedFetches {
+export class SessionlessFetchCache {
   readonly #partitionsMax: number
   readonly #last = new WeakMap<Connection, Remembered>()
   #partitions = 0
@@ -108,7 +108,7 @@ function update(last: Remembered, topics: FetchRequest['topics']): FetchPartitio
     for (const now of partitions) {
       let asked = known.get(now.partition)
       if (asked === undefined) {
-        asked = askedPartition(topic, topicId, now)
+        asked = requestedPartition(topic, topicId, now)
         known.set(now.partition, asked)
         idle.activate(asked)
       } else if (isNamed(asked)) return null

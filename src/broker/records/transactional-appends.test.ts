@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
-import type { TransactionQuestion } from '../../coordinator/transactions/verifier.ts'
+import type { VerificationRequest } from '../../coordinator/transactions/verifier.ts'
 import type { AppendOutcome, TransactionMarker } from '../../engine/api/storage.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -16,8 +16,8 @@ async function world() {
   const clock = new ManualClock()
   const storage = await TestStorage.open(clock, brokerConfigs())
   const partition = (await storage.add('t')).partitions[0]!
-  const questions: (TransactionQuestion & { readonly answer: (error: KafkaErrorName) => void })[] = []
-  const verify = (question: TransactionQuestion) =>
+  const questions: (VerificationRequest & { readonly answer: (error: KafkaErrorName) => void })[] = []
+  const verify = (question: VerificationRequest) =>
     new Promise<KafkaErrorName>(answer => void questions.push({ ...question, answer }))
   const restored = { end: null as Offset | null }
   const history = { restoredEnd: () => restored.end, whenStored: async () => true }

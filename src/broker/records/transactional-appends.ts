@@ -8,11 +8,11 @@
 import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
-import { MissedBatches } from '../../engine/partition/missed-batches.ts'
+import { MissedProducerBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
-export interface TransactionalAppendsParts {
+export interface TransactionalAppendsDeps {
   readonly verifier: TransactionVerifier
   readonly markers: Pick<MarkerWriter, 'verificationsOf'>
   readonly clock: Clock
@@ -44,15 +44,15 @@ type Queues = Map<number, Waiting[]>
 const passing: ReadonlySet<KafkaErrorName> = new Set(['NOT_ENOUGH_REPLICAS', 'CONCURRENT_TRANSACTIONS'])
 
 export class TransactionalAppends {
-  readonly #parts: TransactionalAppendsParts
+  readonly #parts: TransactionalAppendsDeps
   readonly #queues = new WeakMap<PartitionStore, Queues>()
   /**
    * Batches that were refused and may be retried. Later batches of the same producer must not be appended in their
    * place.
    */
-  readonly #missed = new WeakMap<PartitionStore, MissedBatches>()
+  readonly #missed = new WeakMap<PartitionStore, MissedProducerBatches>()
 
-  constructor(parts: TransactionalAppendsParts) {
+  constructor(parts: TransactionalAppendsDeps) {
     this.#parts = parts
   }
 
@@ -130,7 +130,7 @@ export class TransactionalAppends {
     const at = { leaderEpoch: partition.leaderEpoch, nowMs: this.#parts.clock.monotonicMs() }
     const missed = this.#missed.get(partition)
     if (error !== 'NONE') {
-      const batches = missed ?? new MissedBatches()
+      const batches = missed ?? new MissedProducerBatches()
       this.#missed.set(partition, batches)
       batches.note(batch.header, at)
       const message = `The batch is not part of a transaction that includes this partition: ${error}.`

@@ -12,20 +12,20 @@ import type { NodeId } from '../../base/ids.ts'
 import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { behindRefused, type OrderedPlace, timedOutAppend } from '../records/append.ts'
-import { type BatchPlace, retriable } from '../records/produce-order.ts'
+import { type ProduceOrderSlot, retriable } from '../records/produce-order.ts'
 
 export interface QueuedBatch {
   /** The batch's position in its connection's order. Null with acks=0. */
-  readonly place: BatchPlace | null
+  readonly place: ProduceOrderSlot | null
   /** Deadline for the response to its request, in monotonic time. */
   readonly untilMs: number
   /** Appends the batch at the round's leader. */
-  attempt(place: RoundPlace): AppendOutcome | Promise<AppendOutcome>
+  attempt(place: AppendRoundSlot): AppendOutcome | Promise<AppendOutcome>
   /** Reverts the changes that a refused attempt made to the batch's bytes. */
   restore(): void
 }
 
-export interface QueueParts {
+export interface QueueDeps {
   readonly clock: Clock
   /** Returns a round id that is unique across the processes of all nodes. */
   readonly nextRoundId: () => number
@@ -44,7 +44,7 @@ const backoffMsMax = 200
  */
 const marginMs = 250
 
-export class Round {
+export class AppendRound {
   readonly id: number
   readonly leader: NodeId
   /** The number of the round's newest batch. Numbers start at 1. */
@@ -62,13 +62,13 @@ export class Round {
 }
 
 /** A batch's position in its round. */
-export class RoundPlace implements OrderedPlace {
-  readonly round: Round
+export class AppendRoundSlot implements OrderedPlace {
+  readonly round: AppendRound
   readonly number: number
   readonly order: OrderedPlace['order']
-  readonly #ofConnection: BatchPlace | null
+  readonly #ofConnection: ProduceOrderSlot | null
 
-  constructor(round: Round, ofConnection: BatchPlace | null) {
+  constructor(round: AppendRound, ofConnection: ProduceOrderSlot | null) {
     this.round = round
     this.number = ++round.last
     this.order = { id: ofConnection?.order.id ?? 0, mayWait: ofConnection?.order.mayWait ?? true, arrive: refusalOf }
@@ -104,8 +104,8 @@ interface Entry {
 
 export class AppendQueue {
   readonly #partition: PartitionStore
-  readonly #parts: QueueParts
-  #round: Round | null = null
+  readonly #parts: QueueDeps
+  #round: AppendRound | null = null
   /**
    * Batches that wait for the next round. Each belongs to a request in flight, so the request budget bounds this list.
    */
@@ -116,7 +116,7 @@ export class AppendQueue {
   #backoffMs = backoffMsMin
   #stopWaiting: (() => void) | null = null
 
-  constructor(partition: PartitionStore, parts: QueueParts) {
+  constructor(partition: PartitionStore, parts: QueueDeps) {
     this.#partition = partition
     this.#parts = parts
   }
@@ -134,18 +134,18 @@ export class AppendQueue {
    * Returns the current round if it is still usable, or starts a new one. Returns null while the previous round has
    * batches in flight.
    */
-  #openRound(): Round | null {
+  #openRound(): AppendRound | null {
     const { leader } = this.#partition
     const round = this.#round
     if (round?.leader === leader && round.refusedAt === Number.POSITIVE_INFINITY) return round
     if (round !== null && round.underWay > 0) return null
-    this.#round = new Round(this.#parts.nextRoundId(), leader)
+    this.#round = new AppendRound(this.#parts.nextRoundId(), leader)
     return this.#round
   }
 
-  #send(entry: Entry, round: Round): void {
+  #send(entry: Entry, round: AppendRound): void {
     if (round.underWay++ === 0) round.settled = round.last
-    const place = new RoundPlace(round, entry.batch.place)
+    const place = new AppendRoundSlot(round, entry.batch.place)
     const appending = place.refusal ?? entry.batch.attempt(place)
     if (!(appending instanceof Promise) && appending.error !== 'NONE') place.refused(appending)
     Promise.resolve(appending).then(
@@ -164,7 +164,7 @@ export class AppendQueue {
     )
   }
 
-  #onRefusal(entry: Entry, place: RoundPlace, refusal: Refused): void {
+  #onRefusal(entry: Entry, place: AppendRoundSlot, refusal: Refused): void {
     if (place.round !== this.#round) {
       refuse(entry, refusal)
       return
@@ -175,7 +175,7 @@ export class AppendQueue {
     this.#wait(entry)
   }
 
-  #onOutcome(round: Round): void {
+  #onOutcome(round: AppendRound): void {
     if (--round.underWay > 0 || round !== this.#round || this.#waiting.length === 0) return
     this.#refuseFinal()
     if (this.#waiting[0]?.refusal == null || this.#partition.leader !== round.leader) this.#resend()

@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { crc32cOfRope, emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
-import type { Fate } from '../../engine/api/forward.ts'
+import type { DeliveryStatus } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -16,7 +16,7 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { type ConnectionContext, peerConnection } from '../request/context.ts'
 import { type Delivery, frameKinds, isCall } from './messages.ts'
-import { Outbox, type OutboxParts } from './outbox.ts'
+import { RelayOutbox, type RelayOutboxDeps } from './outbox.ts'
 
 /** Executes a request. Order-sensitive work must happen synchronously. Resolves to null on failure. */
 export type Serve = (
@@ -27,7 +27,7 @@ export type Serve = (
 /** The outcome of a call that was certainly not executed. */
 export const unsent = 'unsent'
 
-export interface RelayCallsParts extends OutboxParts {
+export interface RelayCallsDeps extends RelayOutboxDeps {
   readonly storage: Pick<Storage, 'nodes' | 'onChange'>
   /**
    * Returns a call id. Ids must differ from those of this node's earlier processes, so that a stale response matches no
@@ -66,8 +66,8 @@ const bulkBytesMin = 256
 const failureMemoryMs = 1000
 
 export class RelayCalls {
-  readonly #parts: RelayCallsParts
-  readonly #outbox: Outbox
+  readonly #parts: RelayCallsDeps
+  readonly #outbox: RelayOutbox
   readonly #waiting = new Map<number, Waiting>()
   /** By sender, a promise that resolves when all its ordered calls so far have started. */
   readonly #begun = new Map<NodeId, Promise<void>>()
@@ -77,9 +77,9 @@ export class RelayCalls {
   #servedBytes = 0
   #isClosed = false
 
-  constructor(parts: RelayCallsParts) {
+  constructor(parts: RelayCallsDeps) {
     this.#parts = parts
-    this.#outbox = new Outbox(parts)
+    this.#outbox = new RelayOutbox(parts)
     this.#unsubscribe = parts.storage.onChange(() => this.#forgetEndedNodes())
   }
 
@@ -111,7 +111,7 @@ export class RelayCalls {
     const incarnation = storage.nodes().find(({ nodeId }) => nodeId === to)?.incarnation
     const timer = clock.setTimer(timeoutMs, () => this.#settle(id, null))
     this.#waiting.set(id, { to, incarnation, resolve, timer, awaited: delaysStop ? promise : null })
-    const onDone = (fate: Fate) => {
+    const onDone = (fate: DeliveryStatus) => {
       this.#noteFate(to, fate)
       if (fate !== 'arrived') this.#settle(id, fate === 'unsent' ? unsent : null)
     }
@@ -122,7 +122,7 @@ export class RelayCalls {
     return response === null || response === unsent ? response : decodeResponse(api, 0, response).body
   }
 
-  #noteFate(to: NodeId, fate: Fate): void {
+  #noteFate(to: NodeId, fate: DeliveryStatus): void {
     if (fate === 'arrived') return void this.#failures.delete(to)
     const nowMs = this.#parts.clock.monotonicMs()
     const known = this.#failures.get(to)

@@ -3,7 +3,7 @@
  * the client's identity, so that node runs the normal handler with ACL checks. Only the first node charges quotas.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import { emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -11,7 +11,7 @@ import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
-import { type Answer, type Handler, handler } from '../request/handler.ts'
+import { type Handler, type HandlerResponse, handler } from '../request/handler.ts'
 import { takesForwarded } from '../request/nodes.ts'
 import { type RelayCalls, type Serve, unsent } from './calls.ts'
 import { envelopeApi } from './messages.ts'
@@ -25,7 +25,7 @@ const connectionsMax = 10_000
 const followMsMax = 3000
 const retryMs = 20
 
-export interface EnvelopeParts {
+export interface EnvelopeDeps {
   readonly calls: () => RelayCalls
   readonly nextId: () => number
   /** False if clients should try another node instead of waiting here. */
@@ -33,11 +33,11 @@ export interface EnvelopeParts {
 }
 
 /** Sends envelopes. Runs on the node that the client is connected to. */
-export class Envelopes {
-  readonly #parts: EnvelopeParts
+export class EnvelopeSender {
+  readonly #parts: EnvelopeDeps
   readonly #ids = new WeakMap<ConnectionContext, number>()
 
-  constructor(parts: EnvelopeParts) {
+  constructor(parts: EnvelopeDeps) {
     this.#parts = parts
   }
 
@@ -45,7 +45,12 @@ export class Envelopes {
    * Splits the request by target node and merges the responses. All parts are sent before the first `await`, so a
    * connection's requests start in order at each node.
    */
-  async handle(plain: Handler, route: Enveloped, request: Request, context: RequestContext): Promise<Answer<Api>> {
+  async handle(
+    plain: Handler,
+    route: Enveloped,
+    request: Request,
+    context: RequestContext,
+  ): Promise<HandlerResponse<Api>> {
     const responding = route.partsOf(request, context).map(async ([nodeId, part]) => {
       const response = await this.#follow(plain, route, nodeId, part, context)
       const shown = route.shown?.(response, nodeId) ?? response
@@ -53,9 +58,9 @@ export class Envelopes {
     })
     const responses = (await Promise.all(responding)) as Response[]
     const { list } = route
-    if (list === undefined || responses.length === 1) return responses[0] as Answer<Api>
+    if (list === undefined || responses.length === 1) return responses[0] as HandlerResponse<Api>
     const failed = responses.find(({ errorCode = kafkaErrors.NONE }) => errorCode !== kafkaErrors.NONE)
-    return { ...(failed ?? responses[0]), [list]: responses.flatMap(one => one[list]) } as Answer<Api>
+    return { ...(failed ?? responses[0]), [list]: responses.flatMap(one => one[list]) } as HandlerResponse<Api>
   }
 
   /**
@@ -82,7 +87,13 @@ export class Envelopes {
    * Returns null if there is no response. The request may still have been executed, for example if the coordinator died
    * afterwards.
    */
-  async #send(to: NodeId, api: Api, route: Enveloped, body: Request, context: RequestContext): Promise<Answer<Api>> {
+  async #send(
+    to: NodeId,
+    api: Api,
+    route: Enveloped,
+    body: Request,
+    context: RequestContext,
+  ): Promise<HandlerResponse<Api>> {
     const { connection, principal, clientId, version, deadlineMs, parts } = context
     const id = this.#ids.get(connection) ?? this.#parts.nextId()
     this.#ids.set(connection, id)
@@ -103,7 +114,7 @@ export class Envelopes {
 
 /** Unwraps and executes envelopes. Runs on the node that serves the request. */
 export function envelopeHandler(serve: Serve): Handler {
-  const connections = new NewestMap<string, ConnectionContext>(connectionsMax)
+  const connections = new BoundedMap<string, ConnectionContext>(connectionsMax)
   return handler({
     api: envelopeApi,
     async handle({ connection: id, principal, alias, clientHost, request }, context) {

@@ -7,11 +7,11 @@ import type { Rope } from '../../base/rope.ts'
 import type { AppendOutcome, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
 import { type BatchHeader, logAppendTimeBit, readBatchHeaderOfRope, stampCreateTime } from '../../wire/record-batch.ts'
 import { appendProduced, noPartition, notLeaderYet, type ProducedBatch } from '../records/append.ts'
-import type { BatchPlace } from '../records/produce-order.ts'
+import type { ProduceOrderSlot } from '../records/produce-order.ts'
 import { ZoneView } from '../request/client-zone.ts'
 import type { ConnectionContext, RequestContext } from '../request/context.ts'
 import { sharedListenerOf, takesForwarded } from '../request/nodes.ts'
-import { AppendQueue, type QueueParts, type RoundPlace } from './append-queue.ts'
+import { AppendQueue, type AppendRoundSlot, type QueueDeps } from './append-queue.ts'
 import { type RelayCalls, unsent } from './calls.ts'
 import { relayedAppendApi } from './messages.ts'
 import { outcomeOf } from './relayed-appends.ts'
@@ -27,7 +27,7 @@ const unreachable: Refused = {
   mayResend: true,
 }
 
-export interface ForwardingParts extends QueueParts {
+export interface ForwardingDeps extends QueueDeps {
   readonly storage: Storage
   readonly calls: () => RelayCalls
 }
@@ -35,14 +35,14 @@ export interface ForwardingParts extends QueueParts {
 export class ForwardedAppends {
   /** Number of batches that other nodes have appended for this node's clients. */
   forwardedCount = 0
-  readonly #parts: ForwardingParts
+  readonly #parts: ForwardingDeps
   readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, AppendQueue>>()
 
-  constructor(parts: ForwardingParts) {
+  constructor(parts: ForwardingDeps) {
     this.#parts = parts
   }
 
-  append(given: ProducedBatch, header: BatchHeader, place: BatchPlace | null, context: RequestContext) {
+  append(given: ProducedBatch, header: BatchHeader, place: ProduceOrderSlot | null, context: RequestContext) {
     // Upgrade acks=0 to acks=1. Otherwise a leader could silently drop a batch that it holds during a leader change.
     const batch = given.acks === 0 ? { ...given, acks: 1 as const } : given
     const { partition, records, untilMs } = batch
@@ -62,7 +62,7 @@ export class ForwardedAppends {
     return queue
   }
 
-  #attempt(batch: ProducedBatch, place: RoundPlace, context: RequestContext): Refused | Promise<AppendOutcome> {
+  #attempt(batch: ProducedBatch, place: AppendRoundSlot, context: RequestContext): Refused | Promise<AppendOutcome> {
     const { storage } = this.#parts
     const { partition, records } = batch
     const { leader } = place.round
@@ -79,7 +79,7 @@ export class ForwardedAppends {
     return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)
   }
 
-  async #forward(batch: ProducedBatch, place: RoundPlace, zone: string, isAcrossZones: boolean) {
+  async #forward(batch: ProducedBatch, place: AppendRoundSlot, zone: string, isAcrossZones: boolean) {
     const { partition, records, acks, produceVersion, transactionalId, untilMs } = batch
     const { round, number, order } = place
     const timeoutMs = Math.max(Math.ceil(untilMs - this.#parts.clock.monotonicMs()), 0)

@@ -10,16 +10,16 @@ import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { concatRopes, crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
-import type { Fate, Forwarder } from '../../engine/api/forward.ts'
+import type { DeliveryStatus, RequestForwarder } from '../../engine/api/forward.ts'
 import type { RelayStore } from '../../engine/api/services.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
 import { type Delivery, deliverApi, frameKinds, isCall } from './messages.ts'
 
-export interface OutboxParts {
+export interface RelayOutboxDeps {
   readonly nodeId: NodeId
   readonly clock: Clock
-  readonly forwarder: Pick<Forwarder, 'tellNode'>
+  readonly forwarder: Pick<RequestForwarder, 'tellNode'>
   /** Null without an object store. */
   readonly objects: RelayStore | null
   /** Reports the bytes sent to another zone. */
@@ -31,14 +31,14 @@ export interface Frame {
   readonly kind: number
   readonly bytes: Rope
   /** Called once, when the bytes are no longer needed. */
-  readonly onDone: (fate: Fate) => void
+  readonly onDone: (fate: DeliveryStatus) => void
 }
 
 type Place = Pick<Delivery, 'object' | 'position' | 'crc32c'>
 
 /** The send state for one destination node. */
 interface Route {
-  readonly recent: RecentBytes
+  readonly recent: DecayingByteCount
   /** Resolves when all bulk frames so far have been sent. */
   tail: Promise<void>
   /** Until this time, frames for that node avoid the object store, because it cannot read from it. */
@@ -61,10 +61,10 @@ const heldBytesMax = 256 << 20
 const deliveryBytesMax = 4 << 20
 const inline: Place = { object: '', position: 0, crc32c: 0 }
 
-export class Outbox {
-  readonly #parts: OutboxParts
+export class RelayOutbox {
+  readonly #parts: RelayOutboxDeps
   readonly #routes = new Map<NodeId, Route>()
-  readonly #recent = new RecentBytes()
+  readonly #recent = new DecayingByteCount()
   #collected = new Map<NodeId, Frame[]>()
   #collectedBytes = 0
   #collectedSinceMs = 0
@@ -74,7 +74,7 @@ export class Outbox {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: OutboxParts) {
+  constructor(parts: RelayOutboxDeps) {
     this.#parts = parts
   }
 
@@ -226,7 +226,7 @@ export class Outbox {
     let route = this.#routes.get(to)
     if (route === undefined) {
       const due = { calls: [], responses: [] }
-      route = { recent: new RecentBytes(), tail: Promise.resolve(), avoidsUntilMs: Number.NEGATIVE_INFINITY, due }
+      route = { recent: new DecayingByteCount(), tail: Promise.resolve(), avoidsUntilMs: Number.NEGATIVE_INFINITY, due }
       this.#routes.set(to, route)
     }
     return route
@@ -242,7 +242,7 @@ const bytesOf = (frames: readonly Frame[]) => concatRopes(frames.map(({ bytes })
 const memoryMs = 500
 
 /** An exponentially decaying sum of bytes. */
-class RecentBytes {
+class DecayingByteCount {
   #bytes = 0
   #atMs = Number.NEGATIVE_INFINITY
 

@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
-import { Forwarder } from '../../engine/api/forward.ts'
+import { RequestForwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -129,7 +129,7 @@ describe('a broker that does not lead a partition', () => {
     await engine.catchUp()
     const asked = { transactionalId, producerId: self.producerId, producerEpoch: self.producerEpoch }
     assert.equal(errorIn(await ask(apis.addOffsetsToTxn, 3, { ...asked, groupId: 'g' })), 'NONE')
-    const tell = t.mock.method(Forwarder.prototype, 'tellNode')
+    const tell = t.mock.method(RequestForwarder.prototype, 'tellNode')
     tell.mock.mockImplementationOnce(async () => 'unsent')
     assert.equal(errorIn(await ask(apis.endTxn, 3, { ...asked, committed: false })), 'NONE')
     assert.ok(tell.mock.callCount() > 1)

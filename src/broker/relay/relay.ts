@@ -4,8 +4,8 @@
  * shared listener, and clients in a different zone from a diskless partition's writer.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { NewestMap } from '../../base/newest-map.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { RelayStore } from '../../engine/api/services.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -17,24 +17,24 @@ import {
   type ReadHere,
   type Relaying,
   type RequestContext,
-  type ZonedAsker,
+  type ZonedRequester,
 } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
 import { RelayCalls, type Serve } from './calls.ts'
-import { Envelopes, envelopeHandler } from './envelopes.ts'
+import { EnvelopeSender, envelopeHandler } from './envelopes.ts'
 import { ForwardedAppends } from './forwarded-appends.ts'
 import { clientRackApi, deliverApi } from './messages.ts'
 import { relayedAppendHandler } from './relayed-appends.ts'
 import { relayedLookup } from './relayed-lookups.ts'
-import { ReadRelay, relayedReadHandler } from './relayed-reads.ts'
+import { FetchRelay, relayedReadHandler } from './relayed-reads.ts'
 import { lookupApis, type Route, routes } from './routes.ts'
 
-export interface RelayParts {
+export interface RelayDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly random: Random
-  readonly forwarder: Forwarder
+  readonly forwarder: RequestForwarder
   /** Null without an object store. */
   readonly objects: RelayStore | null
   readonly readHere: ReadHere
@@ -61,26 +61,26 @@ export class Relay implements Relaying {
   /** Bytes of calls and responses sent to other zones, by destination zone. */
   readonly sentBytes = new Map<string, { network: number; store: number }>()
   readonly peerHandlers: readonly Handler[]
-  readonly #parts: RelayParts
+  readonly #parts: RelayDeps
   readonly #appends: ForwardedAppends
-  readonly #envelopes: Envelopes
-  readonly #racks = new NewestMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
+  readonly #envelopes: EnvelopeSender
+  readonly #racks = new BoundedMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
   readonly #withSoftware = new WeakSet<ConnectionContext>()
   readonly #cutOffSinceMs = new WeakMap<ConnectionContext, number>()
   /** This and the next two fields are initialized on first use, because most nodes rarely relay. */
   #madeCalls: RelayCalls | null = null
-  #reads: ReadRelay | null = null
+  #reads: FetchRelay | null = null
   #lastId: number | null = null
   #isClosed = false
 
-  constructor(parts: RelayParts) {
+  constructor(parts: RelayDeps) {
     this.#parts = parts
     const { storage, clock, readHere, serve } = parts
     const calls = () => this.#calls
     const nextId = () => this.#nextId()
     const mayWait = () => !this.#isClosed && !storage.isCutOff
     this.#appends = new ForwardedAppends({ storage, clock, calls, nextRoundId: nextId, mayWait })
-    this.#envelopes = new Envelopes({ calls, nextId, mayWait })
+    this.#envelopes = new EnvelopeSender({ calls, nextId, mayWait })
     const receive = handler({
       api: deliverApi,
       handle: delivery => {
@@ -148,7 +148,7 @@ export class Relay implements Relaying {
   readonly append: Relaying['append'] = (...given) => this.#appends.append(...given)
 
   readonly read: Relaying['read'] = (partitions, request, context) => {
-    this.#reads ??= new ReadRelay(this.#calls, this.#parts.clock, this.#parts.readHere)
+    this.#reads ??= new FetchRelay(this.#calls, this.#parts.clock, this.#parts.readHere)
     return this.#reads.read(partitions, request, context)
   }
 
@@ -156,7 +156,7 @@ export class Relay implements Relaying {
    * Records a client's rack and broadcasts it to all nodes. The Java consumer follows a preferred read replica only if
    * Metadata lists that node as a replica, and it may send Metadata to any node.
    */
-  noteRack(asker: ZonedAsker, rack: string): void {
+  noteRack(asker: ZonedRequester, rack: string): void {
     const { storage, clock, forwarder } = this.#parts
     const client = nameOf(asker)
     const known = this.#racks.get(client)
@@ -168,7 +168,7 @@ export class Relay implements Relaying {
     }
   }
 
-  rackOf(asker: ZonedAsker): string | null {
+  rackOf(asker: ZonedRequester): string | null {
     return this.#racks.size === 0 ? null : (this.#racks.get(nameOf(asker))?.rack ?? null)
   }
 
@@ -218,4 +218,5 @@ export class Relay implements Relaying {
  * Identifies a client by host and client id. A collision is harmless: one of the clients sees an extra replica that it
  * does not use.
  */
-const nameOf = ({ connection, clientId }: ZonedAsker) => `${connection.clientHost} ${clientId}`.slice(0, clientCharsMax)
+const nameOf = ({ connection, clientId }: ZonedRequester) =>
+  `${connection.clientHost} ${clientId}`.slice(0, clientCharsMax)

@@ -4,7 +4,7 @@
  * be resent without being overtaken.
  */
 import type { Offset } from '../../base/ids.ts'
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Acks, AppendOutcome, Refused } from '../../engine/api/storage.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -19,7 +19,7 @@ type Request = Body<typeof relayedAppendApi.request>
 type Response = Body<typeof relayedAppendApi.response>
 
 /** The leader's state for one stream. */
-interface Arrivals {
+interface StreamState {
   /** The stream's order id. It is negative, to differ from the ids of this node's own connections. */
   readonly id: number
   last: number
@@ -36,7 +36,7 @@ interface Arrivals {
 const streamsMax = 100_000
 
 export function relayedAppendHandler(): Handler {
-  const streams = new NewestMap<number, Arrivals>(streamsMax)
+  const streams = new BoundedMap<number, StreamState>(streamsMax)
   let lastId = 0
   return handler({
     api: relayedAppendApi,
@@ -60,7 +60,7 @@ export function relayedAppendHandler(): Handler {
   })
 }
 
-function placeOf(arrivals: Arrivals, { number, settled, topicId, index, mayWait }: Request): OrderedPlace {
+function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWait }: Request): OrderedPlace {
   const standing = () => {
     const first = arrivals.refused?.get(`${topicId}-${index}`) ?? 0
     return first > settled && first < number ? behindRefused : null

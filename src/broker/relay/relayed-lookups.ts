@@ -4,14 +4,14 @@
  * writer, whose result replaces that error.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { ZoneView } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
-import type { Answer, Handler } from '../request/handler.ts'
-import { isLedElsewhere, sharedListenerOf } from '../request/nodes.ts'
+import type { Handler, HandlerResponse } from '../request/handler.ts'
+import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
 /** The four APIs differ only in the names of these fields. */
@@ -43,9 +43,9 @@ const nameOf = ({ name, topic }: TopicItem) => name ?? topic ?? ''
 const indexOf = ({ partitionIndex, partition }: PartitionItem) => partitionIndex ?? partition ?? -1
 const keyOf = (topic: TopicItem, index: number) => `${index} ${nameOf(topic)}`
 
-export function relayedLookup(plain: Handler, forwarder: Pick<Forwarder, 'askNode'>): Handler {
+export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 'askNode'>): Handler {
   async function relay(request: Lookup, own: Lookup, view: ZoneView | null, context: RequestContext): Promise<Lookup> {
-    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? isLedElsewhere(context.parts.storage, one)
+    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.parts.storage, one)
     const writers = new Map<string, NodeId>()
     for (const topic of own.topics) {
       for (const item of topic.partitions ?? []) {
@@ -83,7 +83,7 @@ export function relayedLookup(plain: Handler, forwarder: Pick<Forwarder, 'askNod
       const own = plain.handle(request, context)
       if (view === null && sharedListenerOf(context) === null) return own
       const relayed = Promise.resolve(own).then(response => relay(request as Lookup, response as Lookup, view, context))
-      return relayed as Promise<Answer<Api>>
+      return relayed as Promise<HandlerResponse<Api>>
     },
   }
 }

@@ -14,14 +14,14 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import { accessRules } from '../access/api-permissions.ts'
-import { type AnswerMemory, bytesOf, type Found, nothingFound, withoutRecords } from '../records/fetch-read.ts'
+import { bytesOf, nothingFound, type ReadResult, type ResponseMemory, withoutRecords } from '../records/fetch-read.ts'
 import type { FetchPartition } from '../records/idle-partitions.ts'
 import { ZoneView, zoneOf } from '../request/client-zone.ts'
 import { type ConnectionContext, peerConnection, type ReadHere, type RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { isOwnRack } from '../request/nearest-replica.ts'
-import { isLedElsewhere, sharedListenerOf } from '../request/nodes.ts'
+import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 import { type RelayCalls, unsent } from './calls.ts'
 import { relayedReadApi } from './messages.ts'
@@ -48,7 +48,7 @@ interface Read {
   /** The request parameters that the result depends on: offset, leader epoch and isolation level. */
   readonly question: string
   /** Null while the poll is in flight. Afterwards it has records or an error. */
-  found: Found | null
+  found: ReadResult | null
   onEnd: (() => void) | null
 }
 
@@ -56,7 +56,7 @@ interface Read {
 interface Reading {
   read: Read | null
   /** The offsets of the latest response, without its records. */
-  ends: Found
+  ends: ReadResult
 }
 
 interface Relayed {
@@ -68,7 +68,7 @@ interface Relayed {
 }
 
 /** The relay's side of relayed fetches. */
-export class ReadRelay {
+export class FetchRelay {
   readonly #calls: RelayCalls
   readonly #clock: Clock
   readonly #readHere: ReadHere
@@ -85,7 +85,11 @@ export class ReadRelay {
     this.#readHere = readHere
   }
 
-  read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null {
+  read(
+    partitions: readonly FetchPartition[],
+    request: FetchRequest,
+    context: RequestContext,
+  ): Promise<ReadResult[]> | null {
     const relayed = this.#relayedOf(partitions, request, context)
     return relayed.length === 0 ? null : this.#read(partitions, relayed, request, context)
   }
@@ -96,7 +100,7 @@ export class ReadRelay {
     const view = zone === null ? null : new ZoneView(context, zone)
     if ((view === null && sharedListenerOf(context) === null) || replicaId >= 0 || replicaState.replicaId >= 0)
       return []
-    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? isLedElsewhere(context.parts.storage, one)
+    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.parts.storage, one)
     const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionStore, Reading>()
     this.#readings.set(context.connection, readings)
     const seen = new Set<PartitionStore>()
@@ -117,7 +121,7 @@ export class ReadRelay {
     relayed: readonly Relayed[],
     request: FetchRequest,
     context: RequestContext,
-  ): Promise<Found[]> {
+  ): Promise<ReadResult[]> {
     const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
     const places = new Set(relayed.map(({ place }) => place))
     const own = partitions.filter((_, place) => !places.has(place))
@@ -128,7 +132,7 @@ export class ReadRelay {
     if (signal.aborted) end()
     const waitMs = request.minBytes > 0 ? waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax)) : 0
     const polling = this.#poll(relayed, request, waitMs, ended.signal).then(isEarly => isEarly && end())
-    let here: readonly Found[] = []
+    let here: readonly ReadResult[] = []
     try {
       if (own.length > 0) here = await this.#readHere(own, request, { ...context, endOfWait: ended.signal })
       if (here.some(isNews)) end()
@@ -151,7 +155,7 @@ export class ReadRelay {
       return found
     })
     let next = 0
-    return partitions.map((_, place) => taken.get(place) ?? (fitting[next++] as Found))
+    return partitions.map((_, place) => taken.get(place) ?? (fitting[next++] as ReadResult))
   }
 
   /** Keeps polls in flight. Returns true as soon as one has a result, or false when the wait ends without one. */
@@ -225,8 +229,8 @@ export class ReadRelay {
    * Takes the available results, keyed by their index in the request. Results that do not fit are kept for the next
    * fetch.
    */
-  #take(relayed: readonly Relayed[], request: FetchRequest, bytesMax: number, memory?: AnswerMemory) {
-    const taken = new Map<number, Found>()
+  #take(relayed: readonly Relayed[], request: FetchRequest, bytesMax: number, memory?: ResponseMemory) {
+    const taken = new Map<number, ReadResult>()
     let bytes = 0
     for (const one of relayed) {
       const { place, asked, reading } = one
@@ -246,7 +250,7 @@ export class ReadRelay {
     return taken
   }
 
-  #keep(reading: Reading, read: Read, found: Found): void {
+  #keep(reading: Reading, read: Read, found: ReadResult): void {
     const bytes = found.records.length
     read.found = found
     for (const [oldest] of this.#kept) {
@@ -277,7 +281,7 @@ export class ReadRelay {
   }
 }
 
-const isNews = ({ error, records, readReplica }: Found) =>
+const isNews = ({ error, records, readReplica }: ReadResult) =>
   error !== 'NONE' || records.length > 0 || readReplica !== undefined
 
 const questionOf = ({ fetchOffset, currentLeaderEpoch }: FetchPartition, { isolationLevel }: FetchRequest) =>
@@ -303,7 +307,7 @@ const asConsumer = {
 /** The writer's side of relayed fetches. Each poll is served as a fetch without a session. */
 export function relayedReadHandler(readHere: ReadHere): Handler {
   let heldBytes = 0
-  const answerMemory: AnswerMemory = {
+  const answerMemory: ResponseMemory = {
     get roomBytes() {
       return Math.max(memoryBytes() - heldBytes, 0)
     },

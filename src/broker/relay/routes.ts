@@ -9,7 +9,7 @@ import { type Api, apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
-import type { BrokerParts, RequestContext } from '../request/context.ts'
+import type { BrokerDeps, RequestContext } from '../request/context.ts'
 
 /**
  * - `here`: served by the node that received the request.
@@ -39,18 +39,18 @@ export interface Enveloped<A extends Api = Api> {
 }
 
 type Request<A extends Api> = Body<A['request']>
-type Coordinator = (key: string, parts: BrokerParts) => NodeId
+type Coordinator = (key: string, parts: BrokerDeps) => NodeId
 
 /**
  * If there is no coordinator, this node handles the request: it returns an error or creates the coordinators' topic.
  */
-const orHere = (nodeId: NodeId, { storage }: BrokerParts) => (nodeId < 0 ? storage.nodeId : nodeId)
+const orHere = (nodeId: NodeId, { storage }: BrokerDeps) => (nodeId < 0 ? storage.nodeId : nodeId)
 const ofGroup: Coordinator = (groupId, parts) => orHere(parts.groups.coordinatorOf(groupId), parts)
 const ofTransaction: Coordinator = (id, parts) => orHere(parts.transactions.coordinatorOf(id), parts)
 
 const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown as Enveloped] as const
 
-const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerParts) => NodeId) =>
+const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerDeps) => NodeId) =>
   route(api, { partsOf: (request, { parts }) => [[nodeOf(request, parts), request]] })
 
 /**

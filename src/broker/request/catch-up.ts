@@ -14,7 +14,7 @@ export interface NamedTopic {
   readonly partitions?: readonly number[]
 }
 
-export class TopicNews {
+export class MetadataCatchUp {
   readonly #storage: Storage
   /** By connection, a promise that resolves when its last waiting request has proceeded. */
   readonly #lines = new WeakMap<ConnectionContext, Promise<void>>()

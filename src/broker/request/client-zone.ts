@@ -5,7 +5,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
-import type { ZonedAsker } from './context.ts'
+import type { ZonedRequester } from './context.ts'
 import { nodesSeenBy, sharedListenerOf } from './nodes.ts'
 
 /**
@@ -21,7 +21,7 @@ const zoneInClientId = /(?:^|[^A-Za-z0-9])tidelog_zone=([^,;\s]+)/
  * Returns the client's zone, taken from its listener or else from its client id. Null if neither gives one, without an
  * object store, and on a shared listener.
  */
-export function zoneOf({ parts, connection, clientId }: ZonedAsker): string | null {
+export function zoneOf({ parts, connection, clientId }: ZonedRequester): string | null {
   if (parts.relaying?.hasZones !== true || sharedListenerOf({ parts, connection }) !== null) return null
   const { listenerZones } = parts.configs.settings
   const ofListener = listenerZones.size === 0 ? undefined : listenerZones.get(connection.listener.toUpperCase())
@@ -32,11 +32,11 @@ export function zoneOf({ parts, connection, clientId }: ZonedAsker): string | nu
 /** One client's view of the nodes in one zone, valid for one request. */
 export class ZoneView {
   readonly zone: string
-  readonly #asker: ZonedAsker
+  readonly #asker: ZonedRequester
   readonly #members: readonly NodeId[]
   readonly #outside = new Set<NodeId>()
 
-  constructor(asker: ZonedAsker, zone: string) {
+  constructor(asker: ZonedRequester, zone: string) {
     this.zone = zone
     this.#asker = asker
     this.#members = nodesSeenBy(asker).flatMap(({ nodeId, rack }) => (rack === zone ? [nodeId] : []))
@@ -45,13 +45,13 @@ export class ZoneView {
   }
 
   /** Null for a client without a zone. */
-  static of(asker: ZonedAsker): ZoneView | null {
+  static of(asker: ZonedRequester): ZoneView | null {
     const zone = zoneOf(asker)
     return zone === null ? null : new ZoneView(asker, zone)
   }
 
   /** Like `of`, for responses that name leaders. Also returns null for a share consumer. */
-  static shownTo(asker: ZonedAsker): ZoneView | null {
+  static shownTo(asker: ZonedRequester): ZoneView | null {
     return asker.parts.relaying?.rackOf(asker) === noRelays ? null : ZoneView.of(asker)
   }
 

@@ -12,9 +12,9 @@ interface AskedOffset {
 }
 
 /** An offset to commit, or the error that prevents it. */
-export type AskedItem = OffsetToCommit | KafkaErrorName
+export type CommitItem = OffsetToCommit | KafkaErrorName
 
-export function askedItems(found: Topic | KafkaErrorName, partitions: readonly AskedOffset[]): AskedItem[] {
+export function commitItems(found: Topic | KafkaErrorName, partitions: readonly AskedOffset[]): CommitItem[] {
   return partitions.map(asked => {
     if (typeof found === 'string') return found
     if (found.partitions[asked.partitionIndex] === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
@@ -31,7 +31,7 @@ export function askedItems(found: Topic | KafkaErrorName, partitions: readonly A
 
 /** Commits the valid items. Returns a function that yields each item's result, in request order. */
 export async function outcomesOf(
-  items: readonly AskedItem[],
+  items: readonly CommitItem[],
   commit: (offsets: readonly OffsetToCommit[]) => Promise<readonly KafkaErrorName[]>,
 ): Promise<() => KafkaErrorName> {
   const offsets = items.filter(item => typeof item !== 'string')

@@ -9,7 +9,7 @@ import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-sto
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, Storage } from '../../engine/api/storage.ts'
 import type { ProducerIds } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -17,19 +17,19 @@ import { principalOf } from '../../security/principal.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
-import type { AclAccess } from '../access/acl-authorizer.ts'
+import type { AclAuthorizer } from '../access/acl-authorizer.ts'
 import type { Access } from '../access/api-permissions.ts'
 import type { ClientQuotas } from '../access/client-quotas.ts'
 import type { LeaderQueues } from '../queues/leader-api.ts'
 import type { ShareSessions } from '../queues/share-sessions.ts'
 import type { ProducedBatch } from '../records/append.ts'
-import type { AnswerMemory, Found, Wanted } from '../records/fetch-read.ts'
+import type { PartitionRead, ReadResult, ResponseMemory } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
-import type { FetchWaits } from '../records/fetch-waits.ts'
+import type { DelayedFetches } from '../records/fetch-waits.ts'
 import type { FetchPartition } from '../records/idle-partitions.ts'
-import type { BatchPlace, ProduceOrders, QueuedInput } from '../records/produce-order.ts'
+import type { ProduceOrderSlot, ProduceOrders, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
-import type { TopicMaker } from './topic-creation.ts'
+import type { TopicCreator } from './topic-creation.ts'
 
 /** The server's state for a connection. All requests of the connection get the same object. */
 export interface ConnectionContext extends QueuedInput {
@@ -50,7 +50,7 @@ export interface ConnectionContext extends QueuedInput {
   /** Whether records may be sent to the client directly from their segment files (`wire/records-in-file.ts`). */
   readonly takesFiles?: boolean
   /** The memory budget for responses. Undefined means unlimited. */
-  readonly answerMemory?: AnswerMemory | undefined
+  readonly answerMemory?: ResponseMemory | undefined
 }
 
 export interface RequestContext {
@@ -69,11 +69,11 @@ export interface RequestContext {
   readonly releaseRequest?: (() => void) | undefined
   /** If set, this signal ends a fetch's wait instead of the connection's signal. */
   readonly endOfWait?: AbortSignal
-  readonly parts: BrokerParts
+  readonly parts: BrokerDeps
 }
 
 /** The components that all handlers share. */
-export interface BrokerParts {
+export interface BrokerDeps {
   /** The APIs that the broker serves, sorted by key. */
   readonly served: readonly Api[]
   readonly storage: Storage
@@ -81,20 +81,20 @@ export interface BrokerParts {
   readonly configs: BrokerConfigs
   readonly access: Access
   /** The ACL authorizer, which also knows whether ACLs are enforced. */
-  readonly acls: AclAccess
+  readonly acls: AclAuthorizer
   readonly producerIds: ProducerIds
   readonly produceOrders: ProduceOrders
   readonly fetchSessions: FetchSessions
-  readonly fetchWaits: FetchWaits
+  readonly fetchWaits: DelayedFetches
   /** Refers consumers to the replicas in their racks: see `nearest-replica.ts`. */
-  readonly readReferrals: { refer(wanted: Wanted[], rack: string, context: RequestContext): Wanted[] }
+  readonly readReferrals: { refer(wanted: PartitionRead[], rack: string, context: RequestContext): PartitionRead[] }
   /** Null or left out on a standalone node. */
   readonly relaying?: Relaying | null
-  readonly topicMaker: TopicMaker
+  readonly topicMaker: TopicCreator
   readonly groups: GroupCoordinator
   readonly queueStore: RoutedQueueStore
   /** Null on a standalone node. */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
   /** The queues of the partitions that this node leads. */
   readonly queues: LeaderQueues
   readonly shareSessions: ShareSessions
@@ -119,7 +119,7 @@ export const peerConnection: ConnectionContext = {
   signal: new AbortController().signal,
 }
 
-export type ZonedAsker = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
+export type ZonedRequester = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
 
 /**
  * The interface through which handlers use the relay (`broker/relay/`), which forwards clients' requests to other
@@ -132,18 +132,22 @@ export interface Relaying {
   append(
     batch: ProducedBatch,
     header: BatchHeader,
-    place: BatchPlace | null,
+    place: ProduceOrderSlot | null,
     context: RequestContext,
   ): Promise<AppendOutcome>
   /** Serves a fetch that includes relayed partitions. Returns null if none of them is relayed. */
-  read(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Promise<Found[]> | null
+  read(
+    partitions: readonly FetchPartition[],
+    request: FetchRequest,
+    context: RequestContext,
+  ): Promise<ReadResult[]> | null
   /**
    * Records that a consumer is redirected to a relay because of its `client.rack`. With `noRelays`, records that it
    * must use the writers directly.
    */
-  noteRack(asker: ZonedAsker, rack: string): void
+  noteRack(asker: ZonedRequester, rack: string): void
   /** Returns the rack that any node recorded for this client with `noteRack`, or null. */
-  rackOf(asker: ZonedAsker): string | null
+  rackOf(asker: ZonedRequester): string | null
   /** Records that the client named its software in ApiVersions. */
   noteSoftware(connection: ConnectionContext): void
 }
@@ -153,4 +157,4 @@ export type ReadHere = (
   partitions: readonly FetchPartition[],
   request: FetchRequest,
   context: RequestContext,
-) => Promise<readonly Found[]>
+) => Promise<readonly ReadResult[]>

@@ -5,7 +5,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 import { noRelays, ZoneView } from './client-zone.ts'
-import type { RequestContext, ZonedAsker } from './context.ts'
+import type { RequestContext, ZonedRequester } from './context.ts'
 import { sharedListenerOf } from './nodes.ts'
 
 /** The requesting principal and the broker's components. */
@@ -83,7 +83,7 @@ export type PartitionFinder = (
  * Returns a function that describes a partition's leader and replicas for Metadata and DescribeTopicPartitions. Use it
  * for one request only.
  */
-export function partitionDescriber(asker: ZonedAsker) {
+export function partitionDescriber(asker: ZonedRequester) {
   const { parts } = asker
   const isShared = sharedListenerOf(asker) !== null
   const ownZone = ZoneView.shownTo(asker)

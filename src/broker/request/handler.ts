@@ -15,7 +15,7 @@ export interface Handler<A extends Api = Api> {
    * Handles a request; null means no response. Work that must follow request order must happen before the first
    * `await`.
    */
-  handle(request: Body<A['request']>, context: RequestContext): Answer<A> | Promise<Answer<A>>
+  handle(request: Body<A['request']>, context: RequestContext): HandlerResponse<A> | Promise<HandlerResponse<A>>
   /**
    * The topics that the request refers to. If one is unknown on this node, the broker catches up with the metadata
    * before it calls `handle`.
@@ -25,15 +25,15 @@ export interface Handler<A extends Api = Api> {
    * Builds the response for a request that failed as a whole. Returns null if the response format cannot carry the
    * error.
    */
-  failed(request: Body<A['request']>, error: KafkaErrorName, context: RequestContext): Answer<A>
+  failed(request: Body<A['request']>, error: KafkaErrorName, context: RequestContext): HandlerResponse<A>
   /**
    * Builds a response in which every item has the error, for a request that was not handled. If omitted, `failed` is
    * used.
    */
-  refused?(request: Body<A['request']>, error: KafkaErrorName, context: RequestContext): Answer<A>
+  refused?(request: Body<A['request']>, error: KafkaErrorName, context: RequestContext): HandlerResponse<A>
 }
 
-export type Answer<A extends Api> = Draft<A['response']> | null
+export type HandlerResponse<A extends Api> = Draft<A['response']> | null
 
 /**
  * Erases a handler's request and response types, so that handlers fit in one list. This is safe because

@@ -9,7 +9,7 @@ import type { NodeId } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type Found, nothingFound, notWanted, type Wanted } from '../records/fetch-read.ts'
+import { nothingFound, notWanted, type PartitionRead, type ReadResult } from '../records/fetch-read.ts'
 import { ZoneView, zoneOf } from './client-zone.ts'
 import type { ConnectionContext, RequestContext } from './context.ts'
 import { nodesSeenBy } from './nodes.ts'
@@ -33,7 +33,7 @@ interface Referral {
 }
 
 /** The leader's side: redirects consumers to followers. */
-export class ReadReferrals {
+export class ReadReplicaSelector {
   readonly #clock: Clock
   readonly #latest = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Referral>>()
 
@@ -45,7 +45,7 @@ export class ReadReferrals {
    * Replaces the read with a redirect for each partition that a follower in the consumer's rack should serve. A
    * response with a redirect must be sent without waiting.
    */
-  refer(wanted: Wanted[], rack: string, context: RequestContext): Wanted[] {
+  refer(wanted: PartitionRead[], rack: string, context: RequestContext): PartitionRead[] {
     if (!context.parts.configs.settings.followersServe || rack === '' || isOwnRack(rack, context)) return wanted
     const near = new Set(nodesSeenBy(context).flatMap(node => (node.rack === rack ? [node.nodeId] : [])))
     if (near.size === 0) return wanted
@@ -64,7 +64,7 @@ export class ReadReferrals {
     })
   }
 
-  #mayRefer(connection: ConnectionContext, partition: PartitionStore, { from, leaderEpoch }: Wanted): boolean {
+  #mayRefer(connection: ConnectionContext, partition: PartitionStore, { from, leaderEpoch }: PartitionRead): boolean {
     const nowMs = this.#clock.monotonicMs()
     const referrals = this.#latest.get(connection) ?? new WeakMap<PartitionStore, Referral>()
     this.#latest.set(connection, referrals)
@@ -102,7 +102,7 @@ export function followedPartition(
   topic: Topic,
   { partition: index, currentLeaderEpoch }: { readonly partition: number; readonly currentLeaderEpoch: number },
   refusal: KafkaErrorName,
-): PartitionStore | Found {
+): PartitionStore | ReadResult {
   const { storage } = context.parts
   const partition = topic.partitions[index]
   if (partition === undefined || partition.leader === storage.nodeId) return nothingFound(refusal)
@@ -114,7 +114,7 @@ export function followedPartition(
   return nothingFound(storage.isLeased ? refusal : 'NOT_LEADER_OR_FOLLOWER')
 }
 
-export function whenStableKnown(wanted: readonly Wanted[]): Promise<unknown> {
+export function whenStableKnown(wanted: readonly PartitionRead[]): Promise<unknown> {
   const unknown = wanted.filter(
     want => want.isFollowed && want.isCommitted && want.partition?.lastStableOffset === null,
   )
@@ -125,15 +125,15 @@ export function whenStableKnown(wanted: readonly Wanted[]): Promise<unknown> {
  * Redirects the consumer to the leader if the follower's read failed, or its log still does not reach the offset after
  * the wait.
  */
-export function orBackToLeader(want: Wanted, found: Found, context: RequestContext): Found {
+export function orBackToLeader(want: PartitionRead, found: ReadResult, context: RequestContext): ReadResult {
   const { partition } = want
   if (partition === null || !want.isFollowed || found.records.length > 0) return found
   const isServed = found.error === 'NONE' && want.from <= partition.logEndOffset
   return isServed ? found : backToLeader(partition, context)
 }
 
-function backToLeader({ leader }: PartitionStore, { parts: { storage } }: RequestContext): Found {
+function backToLeader({ leader }: PartitionStore, { parts: { storage } }: RequestContext): ReadResult {
   return leader < 0 || leader === storage.nodeId ? nothingFound('NOT_LEADER_OR_FOLLOWER') : referralTo(leader)
 }
 
-const referralTo = (readReplica: NodeId): Found => ({ ...nothingFound('NONE'), readReplica })
+const referralTo = (readReplica: NodeId): ReadResult => ({ ...nothingFound('NONE'), readReplica })

@@ -55,7 +55,7 @@ export function takesForwarded(storage: Storage, nodeId: NodeId): boolean {
 }
 
 /** Whether another node leads the partition and accepts forwarded requests. */
-export function isLedElsewhere(storage: Storage, { leader }: PartitionStore): boolean {
+export function hasRemoteLeader(storage: Storage, { leader }: PartitionStore): boolean {
   return leader !== storage.nodeId && takesForwarded(storage, leader)
 }
 

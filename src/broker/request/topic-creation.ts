@@ -9,7 +9,7 @@ import { replicationFactorDefault } from './replica-placement.ts'
 
 type OnMade = (spec: TopicSpec) => void
 
-export class TopicMaker {
+export class TopicCreator {
   readonly #storage: Storage
   readonly #configs: BrokerConfigs
   readonly #underway = new Map<string, Promise<CreateOutcome>>()
@@ -56,7 +56,7 @@ export class TopicMaker {
 }
 
 /** Validates new topic names against the existing topics and each other. Use it for one request only. */
-export class NewNames {
+export class TopicNameValidator {
   readonly #takenByKey = new Map<string, string>()
 
   constructor(storage: Storage) {

@@ -13,9 +13,9 @@ import type { Body } from '../../wire/messages/schema.ts'
 import type { Refused } from '../gateway/outcomes.ts'
 import { leaveApi } from '../gateway/take-messages.ts'
 import { movedOn } from './cursor.ts'
-import type { Beginning, LeftPlace } from './partition-cursor.ts'
-import type { TakeServerParts } from './take-server-deps.ts'
-import type { LeftPlaces } from './uncommitted-positions.ts'
+import type { CursorTakeover, UncommittedPosition } from './partition-cursor.ts'
+import type { TakeServerDeps } from './take-server-deps.ts'
+import type { UncommittedPositions } from './uncommitted-positions.ts'
 
 /**
  * How long to wait for a live node's positions. After that, the records that it had not committed are delivered again.
@@ -30,16 +30,16 @@ const againMs = 20
 /** Commit errors after which there is no position to keep: the group has members, or the topic was deleted. */
 const notOurs: ReadonlySet<string> = new Set(['UNKNOWN_MEMBER_ID', 'UNKNOWN_TOPIC_OR_PARTITION'])
 
-type Told = Body<(typeof leaveApi)['response']>['places'][number]
+type ReportedPosition = Body<(typeof leaveApi)['response']>['places'][number]
 
 export interface Term {
   readonly partition: number
   readonly epoch: number
 }
 
-export class TakeOver implements Beginning {
-  readonly #parts: TakeServerParts
-  readonly #left: LeftPlaces
+export class CursorFailover implements CursorTakeover {
+  readonly #parts: TakeServerDeps
+  readonly #left: UncommittedPositions
   readonly #groupId: string
   readonly #topic: Topic
   readonly #term: Term
@@ -47,7 +47,7 @@ export class TakeOver implements Beginning {
   /** The nodes that returned positions. */
   readonly #told = new Set<NodeId>()
 
-  constructor(parts: TakeServerParts, left: LeftPlaces, groupId: string, topic: Topic, term: Term) {
+  constructor(parts: TakeServerDeps, left: UncommittedPositions, groupId: string, topic: Topic, term: Term) {
     this.#parts = parts
     this.#left = left
     this.#groupId = groupId
@@ -55,7 +55,7 @@ export class TakeOver implements Beginning {
     this.#term = term
   }
 
-  async begin(): Promise<readonly LeftPlace[] | Refused> {
+  async begin(): Promise<readonly UncommittedPosition[] | Refused> {
     const { storage, groups } = this.#parts
     const others = storage.nodes().filter(({ nodeId }) => nodeId !== storage.nodeId && !this.#answered.has(nodeId))
     await Promise.all(others.map(({ nodeId }) => this.#ask(nodeId)))
@@ -98,13 +98,13 @@ export class TakeOver implements Beginning {
     }
   }
 
-  async #commit(places: readonly LeftPlace[]): Promise<readonly LeftPlace[] | Refused> {
+  async #commit(places: readonly UncommittedPosition[]): Promise<readonly UncommittedPosition[] | Refused> {
     const { door } = this.#parts
     const groupId = this.#groupId
     const { name } = this.#topic
     const done = await door.committed(groupId, name)
     if (done.error !== 'NONE') return done
-    const begun: LeftPlace[] = []
+    const begun: UncommittedPosition[] = []
     for (const [partition, committed] of done.offsets.entries()) {
       const holding = places.filter(place => place.partition === partition && place.ours.includes(committed))
       if (holding.length === 0) continue
@@ -124,7 +124,7 @@ export class TakeOver implements Beginning {
   }
 }
 
-function placeOf({ partition, ours, offset, sent }: Told): LeftPlace {
+function placeOf({ partition, ours, offset, sent }: ReportedPosition): UncommittedPosition {
   const committed = ours.map(each => (each < 0 ? null : (each as Offset)))
   return { partition, ours: committed, offset: offset as Offset, sent: sent as readonly Offset[] }
 }

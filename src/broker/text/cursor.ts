@@ -7,13 +7,13 @@ import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.
 import { within } from '../../engine/api/deadline.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Refused } from '../gateway/outcomes.ts'
-import type { Taken, Wanted } from '../gateway/take-messages.ts'
-import { type CursorParts, type Entry, type LeftPlace, PartitionCursor } from './partition-cursor.ts'
+import type { TakeKind, Taken } from '../gateway/take-messages.ts'
+import { type CursorDeps, type Entry, PartitionCursor, type UncommittedPosition } from './partition-cursor.ts'
 
 export const movedOn: Refused = { error: 'NOT_COORDINATOR', message: 'another node has the place of this group' }
 
-export class Cursor {
-  readonly #parts: CursorParts
+export class TopicCursor {
+  readonly #parts: CursorDeps
   readonly #partitions: PartitionCursor[] = []
   #turn = 0
   /** False once the group is known to have no members, and always for internal groups, which clients cannot join. */
@@ -21,10 +21,10 @@ export class Cursor {
   #before: Promise<unknown> = Promise.resolve()
   #waiting = 0
   /** The positions inherited from earlier terms, or null until the takeover is complete. */
-  #begun: readonly LeftPlace[] | null
+  #begun: readonly UncommittedPosition[] | null
   #isOver = false
 
-  constructor(parts: CursorParts) {
+  constructor(parts: CursorDeps) {
     this.#parts = parts
     this.#mayHaveMembers = !isInternalGroup(parts.groupId)
     this.#begun = parts.beginning === undefined ? [] : null
@@ -41,7 +41,7 @@ export class Cursor {
   }
 
   /** Takes the next record. `GET` gets its value if that is text, and `SKIP` skips it if it is not. */
-  take(topic: Topic, wanted: Wanted): Promise<Taken> {
+  take(topic: Topic, wanted: TakeKind): Promise<Taken> {
     return this.#inTurn(() => this.#take(topic, wanted))
   }
 
@@ -58,7 +58,7 @@ export class Cursor {
   }
 
   /** Ends the cursor and returns its positions, which the next term commits. A take in progress gets no record. */
-  async leave(patienceMs: number): Promise<readonly LeftPlace[]> {
+  async leave(patienceMs: number): Promise<readonly UncommittedPosition[]> {
     await this.#settle(patienceMs)
     const places = await Promise.all(this.#partitions.map(partition => partition.leave(patienceMs)))
     const untouched = this.#begun?.filter(({ partition }) => partition >= this.#partitions.length) ?? []
@@ -76,7 +76,7 @@ export class Cursor {
     }
   }
 
-  async #take(topic: Topic, wanted: Wanted): Promise<Taken> {
+  async #take(topic: Topic, wanted: TakeKind): Promise<Taken> {
     if (this.#isOver) return { is: 'refused', refusal: movedOn }
     const unbegun = await this.#begin()
     if (unbegun !== null) return { is: 'refused', refusal: unbegun }

@@ -4,10 +4,10 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
-import { Cursor } from './cursor.ts'
-import type { Beginning, CursorDoor, LeftPlace } from './partition-cursor.ts'
-import { ReadAhead } from './read-ahead.ts'
-import { keyOf, LeftPlaces } from './uncommitted-positions.ts'
+import { TopicCursor } from './cursor.ts'
+import type { CursorGateway, CursorTakeover, UncommittedPosition } from './partition-cursor.ts'
+import { ReadAheadBudget } from './read-ahead.ts'
+import { keyOf, UncommittedPositions } from './uncommitted-positions.ts'
 
 export interface CursorBounds {
   readonly cursorsMax: number
@@ -26,26 +26,26 @@ const closeMsMax = 2_000
 interface Held {
   readonly groupId: string
   readonly topicId: TopicId
-  readonly cursor: Cursor
+  readonly cursor: TopicCursor
   readonly term: number
 }
 
-export class Cursors {
-  readonly #door: CursorDoor
+export class TextCursors {
+  readonly #door: CursorGateway
   readonly #clock: Clock
   readonly #bounds: CursorBounds
-  readonly #readAhead: ReadAhead
+  readonly #readAhead: ReadAheadBudget
   /** The positions left by terms that have ended. */
-  readonly left: LeftPlaces
+  readonly left: UncommittedPositions
   /** The cursors, least recently used first. */
   readonly #cursors = new Map<string, Held>()
 
-  constructor(door: CursorDoor, clock: Clock, bounds: Partial<CursorBounds> = {}) {
+  constructor(door: CursorGateway, clock: Clock, bounds: Partial<CursorBounds> = {}) {
     this.#door = door
     this.#clock = clock
-    this.left = new LeftPlaces(clock)
+    this.left = new UncommittedPositions(clock)
     this.#bounds = { ...boundsDefault, ...bounds }
-    this.#readAhead = new ReadAhead(withinBudget('gateway', this.#bounds.readAheadBytesMax))
+    this.#readAhead = new ReadAheadBudget(withinBudget('gateway', this.#bounds.readAheadBytesMax))
   }
 
   get size(): number {
@@ -56,7 +56,7 @@ export class Cursors {
    * Returns the cursor of a group and topic. In a cluster, a cursor belongs to one coordinator term; a new term gets a
    * new cursor, which starts with the takeover from `begin`.
    */
-  of(groupId: string, { name, id }: Topic, term = 0, begin?: () => Beginning): Cursor {
+  of(groupId: string, { name, id }: Topic, term = 0, begin?: () => CursorTakeover): TopicCursor {
     const key = keyOf(groupId, id)
     const known = this.#cursors.get(key)
     if (known !== undefined && known.term !== term) this.#end(groupId, id, known)
@@ -73,7 +73,7 @@ export class Cursors {
    * Ends the cursor if it belongs to a term before `term`, and returns all positions left by earlier terms. A repeated
    * call returns them again.
    */
-  leave(groupId: string, topicId: TopicId, term: number): Promise<readonly LeftPlace[]> {
+  leave(groupId: string, topicId: TopicId, term: number): Promise<readonly UncommittedPosition[]> {
     const key = keyOf(groupId, topicId)
     const known = this.#cursors.get(key)
     if (known !== undefined && known.term < term) {
@@ -105,10 +105,10 @@ export class Cursors {
     await within(this.#clock, closeMsMax, closed)
   }
 
-  #newCursor(groupId: string, topic: string, topicId: TopicId, beginning: Beginning | undefined): Cursor {
+  #newCursor(groupId: string, topic: string, topicId: TopicId, beginning: CursorTakeover | undefined): TopicCursor {
     if (this.#cursors.size >= this.#bounds.cursorsMax) this.#forgetOne()
     const parts = { door: this.#door, clock: this.#clock, readAhead: this.#readAhead, groupId, topic, topicId }
-    return new Cursor({ ...parts, beginning })
+    return new TopicCursor({ ...parts, beginning })
   }
 
   /**

@@ -16,18 +16,18 @@ import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import type { Door } from '../gateway/gateway.ts'
+import type { Gateway } from '../gateway/gateway.ts'
 import type { Refused } from '../gateway/outcomes.ts'
-import type { Marks } from '../gateway/routing.ts'
-import type { AheadHolder, ReadAhead } from './read-ahead.ts'
+import type { OffsetBounds } from '../gateway/routing.ts'
+import type { AheadHolder, ReadAheadBudget } from './read-ahead.ts'
 
 /** The gateway methods that cursors use. */
-export type CursorDoor = Pick<Door, 'topic' | 'marksHere' | 'marks' | 'read' | 'committed' | 'commit' | 'joined'>
+export type CursorGateway = Pick<Gateway, 'topic' | 'marksHere' | 'marks' | 'read' | 'committed' | 'commit' | 'joined'>
 
-export interface CursorParts {
-  readonly door: CursorDoor
+export interface CursorDeps {
+  readonly door: CursorGateway
   readonly clock: Clock
-  readonly readAhead: ReadAhead
+  readonly readAhead: ReadAheadBudget
   readonly groupId: string
   readonly topic: string
   readonly topicId: TopicId
@@ -35,7 +35,7 @@ export interface CursorParts {
    * The takeover that runs before the first record is handed out. Set if an earlier coordinator may have had this
    * cursor.
    */
-  readonly beginning?: Beginning | undefined
+  readonly beginning?: CursorTakeover | undefined
 }
 
 /** The next record of a partition, or an unreadable batch at that position. */
@@ -53,7 +53,7 @@ export type Head = Entry | 'nothing' | Refused
  * A cursor's position at the time another node took over. It is valid only if the group's committed offset is one of
  * `ours`, which shows that no other client has committed since.
  */
-export interface LeftPlace {
+export interface UncommittedPosition {
   readonly partition: number
   /** The committed offsets that the cursor itself found or wrote. A null item means no committed offset. */
   readonly ours: readonly (Offset | null)[]
@@ -63,9 +63,9 @@ export interface LeftPlace {
   readonly sent: readonly Offset[]
 }
 
-export interface Beginning {
+export interface CursorTakeover {
   /** Performs the takeover, and returns the positions to start from. */
-  readonly begin: () => Promise<readonly LeftPlace[] | Refused>
+  readonly begin: () => Promise<readonly UncommittedPosition[] | Refused>
   /** Called once the cursor has adopted those positions. */
   readonly begun: () => void
 }
@@ -86,7 +86,7 @@ const notOurs: ReadonlySet<string> = new Set(['UNKNOWN_MEMBER_ID', 'UNKNOWN_TOPI
 const looksMax = 100
 
 export class PartitionCursor implements AheadHolder {
-  readonly #parts: CursorParts
+  readonly #parts: CursorDeps
   readonly #partition: number
   /** Called when a commit is refused for good, so that the cursor may no longer move the group's offsets. */
   readonly #onRefused: () => void
@@ -107,12 +107,12 @@ export class PartitionCursor implements AheadHolder {
   /** Offsets that were sent but not committed, possibly by the previous coordinator. The cursor skips them. */
   #sent = new Set<Offset>()
   /** The position inherited from the previous term, or null once the cursor is positioned. */
-  #heritage: LeftPlace | null
+  #heritage: UncommittedPosition | null
   /**
    * The log start offset and high watermark from the last read, if another node leads the partition. They apply to the
    * records of that read.
    */
-  #marksRead: Marks | null = null
+  #marksRead: OffsetBounds | null = null
 
   /** The group's committed offset, as far as this cursor knows. */
   #committed = 0 as Offset
@@ -129,7 +129,12 @@ export class PartitionCursor implements AheadHolder {
   #hasLeft = false
   #settling: PromiseWithResolvers<void> | null = null
 
-  constructor(parts: CursorParts, partition: number, onRefused: () => void, heritage: LeftPlace | null = null) {
+  constructor(
+    parts: CursorDeps,
+    partition: number,
+    onRefused: () => void,
+    heritage: UncommittedPosition | null = null,
+  ) {
     this.#parts = parts
     this.#partition = partition
     this.#onRefused = onRefused
@@ -240,7 +245,7 @@ export class PartitionCursor implements AheadHolder {
   }
 
   /** Returns the next entry if it is known without a read, otherwise null. */
-  #knownHead({ logStartOffset, highWatermark }: Marks): Entry | 'nothing' | null {
+  #knownHead({ logStartOffset, highWatermark }: OffsetBounds): Entry | 'nothing' | null {
     while (this.#returned[0] !== undefined && this.#returned[0].offset < logStartOffset) this.#returned.shift()
     if (this.#returned[0] !== undefined) return this.#returned[0]
     // Below the log start, the records were deleted unread. Above the high watermark, they were lost in a disaster, and
@@ -381,7 +386,7 @@ export class PartitionCursor implements AheadHolder {
    * Ends the cursor without another commit, and returns its position, or null if it has none yet. It waits for a commit
    * in progress, which must not land after the next coordinator's commits.
    */
-  async leave(waitMs: number): Promise<LeftPlace | null> {
+  async leave(waitMs: number): Promise<UncommittedPosition | null> {
     this.#hasLeft = true
     this.#end()
     await within(this.#parts.clock, waitMs, Promise.all([this.#commits]))

@@ -1,6 +1,6 @@
 /** The text commands that work on a queue: LATER, TAKE, ACCEPT, REJECT, RELEASE and RENEW. */
 import { isUtf8 } from 'node:buffer'
-import type { Door } from '../gateway/gateway.ts'
+import type { Gateway } from '../gateway/gateway.ts'
 import type { Refused } from '../gateway/outcomes.ts'
 import type { TextCommand } from './commands.ts'
 
@@ -15,11 +15,11 @@ export type QueueReply = { readonly text: string; readonly settled?: (isSent: bo
 const waitMsMax = 30_000
 const ok = { text: 'OK' }
 
-export async function later(gateway: Door, { topic, delayMs, payload }: CommandOf<'later'>): Promise<QueueReply> {
+export async function later(gateway: Gateway, { topic, delayMs, payload }: CommandOf<'later'>): Promise<QueueReply> {
   return (await gateway.addRecords(topic, [{ value: Buffer.from(payload), delayMs }])).refusal ?? ok
 }
 
-export async function take(gateway: Door, command: CommandOf<'take'>, signal: AbortSignal): Promise<QueueReply> {
+export async function take(gateway: Gateway, command: CommandOf<'take'>, signal: AbortSignal): Promise<QueueReply> {
   const { topic, group: groupId, waitMs } = command
   const taken = await gateway.queues.take({ groupId, topic, waitMs: Math.min(waitMs, waitMsMax), signal })
   if (taken.error !== 'NONE') return taken
@@ -35,7 +35,7 @@ export async function take(gateway: Door, command: CommandOf<'take'>, signal: Ab
   return { text: 'ERR value is not text' }
 }
 
-export async function acknowledge(gateway: Door, command: CommandOf<'acknowledge'>): Promise<QueueReply> {
+export async function acknowledge(gateway: Gateway, command: CommandOf<'acknowledge'>): Promise<QueueReply> {
   const done = await gateway.queues.acknowledge(command.group, command.topic, [command.acknowledgement])
   const [result = done] = done.error === 'NONE' ? done.results : []
   if (result.error === 'INVALID_RECORD_STATE') return { text: 'ERR lock lost' }

@@ -8,7 +8,7 @@ export interface AheadHolder {
   dropAhead(): void
 }
 
-export class ReadAhead {
+export class ReadAheadBudget {
   readonly #bytesMax: number
   readonly #held = new Map<AheadHolder, number>()
   #bytes = 0

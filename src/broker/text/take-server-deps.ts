@@ -1,15 +1,15 @@
 /** What the cursors at a group's coordinator, and their failover, need of the broker. */
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { CursorDoor } from './partition-cursor.ts'
+import type { CursorGateway } from './partition-cursor.ts'
 
-export interface TakeServerParts {
+export interface TakeServerDeps {
   /** A gateway limited to the groups that this node coordinates. Calls for other groups are refused. */
-  readonly door: CursorDoor
+  readonly door: CursorGateway
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator
-  readonly forwarder: Forwarder
+  readonly forwarder: RequestForwarder
 }

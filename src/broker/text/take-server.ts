@@ -17,11 +17,11 @@ import type { Refused } from '../gateway/outcomes.ts'
 import { leaveApi, outcomeKinds, settleApi, type Taken, takeApi, wantedKinds } from '../gateway/take-messages.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { movedOn } from './cursor.ts'
-import { TakeOver, type Term } from './cursor-failover.ts'
-import { Cursors } from './cursors.ts'
-import type { LeftPlace } from './partition-cursor.ts'
-import type { TakeServerParts } from './take-server-deps.ts'
-import type { Left } from './uncommitted-positions.ts'
+import { CursorFailover, type Term } from './cursor-failover.ts'
+import { TextCursors } from './cursors.ts'
+import type { UncommittedPosition } from './partition-cursor.ts'
+import type { TakeServerDeps } from './take-server-deps.ts'
+import type { EndedCursor } from './uncommitted-positions.ts'
 
 type Asked = Body<(typeof takeApi)['request']>
 type Answer = Draft<(typeof takeApi)['response']>
@@ -47,9 +47,9 @@ const sweepMs = 1_000
 /** When this node hands its groups over, replies in flight have this long to complete. */
 const closeMsMax = 500
 
-export class TakeServer {
-  readonly #parts: TakeServerParts
-  readonly #cursors: Cursors
+export class CursorServer {
+  readonly #parts: TakeServerDeps
+  readonly #cursors: TextCursors
   readonly #takes = new Map<string, Take>()
   /**
    * By partition of the offsets topic, the term of the newest coordinator that has requested this node's positions.
@@ -63,9 +63,9 @@ export class TakeServer {
   /** For requests of other nodes. */
   readonly handlers: readonly Handler[]
 
-  constructor(parts: TakeServerParts) {
+  constructor(parts: TakeServerDeps) {
     this.#parts = parts
-    this.#cursors = new Cursors(parts.door, parts.clock)
+    this.#cursors = new TextCursors(parts.door, parts.clock)
     this.handlers = [
       handler({
         api: takeApi,
@@ -89,7 +89,7 @@ export class TakeServer {
           }
           this.#left.set(partition, Math.max(epoch, this.#left.get(partition) ?? 0))
           const places = await this.#cursors.leave(groupId, topicId, epoch)
-          const ours = (place: LeftPlace) => place.ours.map(offset => offset ?? -1)
+          const ours = (place: UncommittedPosition) => place.ours.map(offset => offset ?? -1)
           return { errorCode: kafkaErrors.NONE, places: places.map(place => ({ ...place, ours: ours(place) })) }
         },
         failed: (_asked, error) => ({ errorCode: kafkaErrors[error], places: [] }),
@@ -112,7 +112,7 @@ export class TakeServer {
    * Returns the cursors that still have uncommitted positions after `close`. Their new coordinators must fetch those
    * from this node.
    */
-  waiting(): readonly Left[] {
+  waiting(): readonly EndedCursor[] {
     this.#cursors.leaveOpen()
     return this.#cursors.left.waiting()
   }
@@ -154,7 +154,7 @@ export class TakeServer {
     const term = this.#currentTerm(groupId)
     if (term === null) return { is: 'refused', refusal: movedOn }
     const { epoch } = term
-    const begin = () => new TakeOver(this.#parts, this.#cursors.left, groupId, topic, term)
+    const begin = () => new CursorFailover(this.#parts, this.#cursors.left, groupId, topic, term)
     const cursor = this.#cursors.of(groupId, topic, epoch, begin)
     const taken = await cursor.take(topic, wantedKinds[wanted] ?? 'text')
     if (!('settled' in taken) || this.#currentTerm(groupId)?.epoch === epoch) return taken

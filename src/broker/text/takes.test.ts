@@ -12,7 +12,7 @@ import { sleep } from '../../io/clock.ts'
 import { takeApi } from '../gateway/take-messages.ts'
 import { passing as passingIn, TestCluster } from '../testing/test-cluster.ts'
 import { parseCommand } from './commands.ts'
-import { TextDoor, type TextReply } from './text-service.ts'
+import { type TextReply, TextService } from './text-service.ts'
 
 const offsetsPartitions = 3
 const { TAKES_SEEDS = 8 } = process.env
@@ -20,11 +20,11 @@ const { TAKES_SEEDS = 8 } = process.env
 /** Three nodes; the group `text` is coordinated by node `home`, the topic `logs` led by node 1. */
 async function scene(count: number) {
   const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': String(offsetsPartitions) })
-  const texts = new Map<number, TextDoor>()
+  const texts = new Map<number, TextService>()
   const open = (id: number) => {
     const { broker, storage } = all.node(id)
     const facts = { nodeId: storage.nodeId, clusterId: 'c', raft: () => assert.fail('nobody asks'), address: () => '' }
-    texts.set(id, new TextDoor({ door: broker.door('User:me'), clock: all.clock, ...facts }))
+    texts.set(id, new TextService({ door: broker.door('User:me'), clock: all.clock, ...facts }))
   }
   const passing = <T>(asked: Promise<T>, msMax?: number) => passingIn(all, asked, msMax)
   const ask = (id: number, command: string): Promise<TextReply> => texts.get(id)!.run(parseCommand(command))

@@ -9,17 +9,17 @@ import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Door } from '../gateway/gateway.ts'
+import type { Gateway } from '../gateway/gateway.ts'
 import { machineClock, startNode, type TestNode, type TestNodeOptions } from '../testing/engine-broker.ts'
 import { inlineCompute } from '../testing/inline-compute.ts'
 import { helpText, parseCommand } from './commands.ts'
-import { type CursorBounds, Cursors } from './cursors.ts'
-import type { CursorDoor } from './partition-cursor.ts'
-import { TextDoor, type TextReply } from './text-service.ts'
+import { type CursorBounds, TextCursors } from './cursors.ts'
+import type { CursorGateway } from './partition-cursor.ts'
+import { type TextReply, TextService } from './text-service.ts'
 
 interface Rig extends AsyncDisposable {
   readonly node: TestNode
-  readonly text: TextDoor
+  readonly text: TextService
   /** The reply, without saying what became of it. */
   ask(command: string): Promise<TextReply>
   /** The reply, sent. */
@@ -41,7 +41,7 @@ const clock: Clock = {
   },
 }
 
-function bindAll(door: CursorDoor, commit: CursorDoor['commit']): CursorDoor {
+function bindAll(door: CursorGateway, commit: CursorGateway['commit']): CursorGateway {
   return {
     topic: name => door.topic(name),
     marksHere: (topic, partition) => door.marksHere(topic, partition),
@@ -58,7 +58,7 @@ async function rig(disk: MemoryDisk, options: TestNodeOptions & { bounds?: Parti
   const node = await startNode(disk, { compute: inflating(), clock, ...options, set })
   const { engine, broker } = node
   const { bounds = {} } = options
-  const text = new TextDoor({
+  const text = new TextService({
     door: broker.door('User:t'),
     clock,
     nodeId: engine.nodeId,
@@ -85,14 +85,14 @@ async function rig(disk: MemoryDisk, options: TestNodeOptions & { bounds?: Parti
 }
 
 /** Over a door of which some calls are others. */
-function changed({ node: { broker, engine } }: Rig, change: (door: Door) => Partial<Door>): TextDoor {
+function changed({ node: { broker, engine } }: Rig, change: (door: Gateway) => Partial<Gateway>): TextService {
   const door = broker.door('User:t')
   const changes = change(door)
-  const get = (_target: Door, name: keyof Door) =>
+  const get = (_target: Gateway, name: keyof Gateway) =>
     changes[name] ?? (name === 'queues' ? door.queues : door[name].bind(door))
   const { nodeId, clusterId } = engine
   const rest = { clock, nodeId, clusterId, raft: () => engine.raft, address: () => '' }
-  return new TextDoor({ door: new Proxy(door, { get: get as ProxyHandler<Door>['get'] & {} }), ...rest })
+  return new TextService({ door: new Proxy(door, { get: get as ProxyHandler<Gateway>['get'] & {} }), ...rest })
 }
 
 /** As a Kafka client appends. */
@@ -558,13 +558,13 @@ describe('a cursor', () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const text of ['a', 'b']) await one.say(`PUT t ${text}`)
-    const door: CursorDoor = one.node.broker.door('User:t')
+    const door: CursorGateway = one.node.broker.door('User:t')
     let isRefused = true
-    const commit: Door['commit'] = async (...place) =>
+    const commit: Gateway['commit'] = async (...place) =>
       isRefused ? { error: 'COORDINATOR_NOT_AVAILABLE', message: 'not now' } : door.commit(...place)
     const found = door.topic('t')
     assert.ok(found.error === 'NONE')
-    const cursors = new Cursors(bindAll(door, commit), clock, { cursorsMax: 4 })
+    const cursors = new TextCursors(bindAll(door, commit), clock, { cursorsMax: 4 })
     const take = async (group: string) => {
       const taken = await cursors.of(group, found.topic).take(found.topic, 'text')
       assert.ok(taken.is === 'text')

@@ -11,20 +11,20 @@ import { textGroupId } from '../../coordinator/groups/model/internal-groups.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
-import type { Door } from '../gateway/gateway.ts'
+import type { Gateway } from '../gateway/gateway.ts'
 import type { Refused } from '../gateway/outcomes.ts'
 import type { Taken } from '../gateway/take-messages.ts'
 import { helpText, type TextCommand, textRules } from './commands.ts'
-import { type CursorBounds, Cursors } from './cursors.ts'
+import { type CursorBounds, TextCursors } from './cursors.ts'
 import { acknowledge, later, type QueueReply, take } from './queue-commands.ts'
 import { chainOf, metricsOf, partitionsMax, stateOf } from './status-replies.ts'
 
-export interface TextDoorParts {
+export interface TextServiceDeps {
   /**
    * The gateway for the cursors, which all clients share. Each client is authorized before a cursor is used on its
    * behalf.
    */
-  readonly door: Door
+  readonly door: Gateway
   readonly clock: Clock
   readonly nodeId: NodeId
   readonly clusterId: string
@@ -53,14 +53,14 @@ const never = new AbortController().signal
 const ok: TextReply = { text: 'OK' }
 const empty: TextReply = { text: 'EMPTY' }
 
-export class TextDoor {
-  readonly #parts: TextDoorParts
-  readonly #cursors: Cursors
+export class TextService {
+  readonly #parts: TextServiceDeps
+  readonly #cursors: TextCursors
   readonly #registering = new Map<string, Promise<TextReply>>()
 
-  constructor(parts: TextDoorParts) {
+  constructor(parts: TextServiceDeps) {
     this.#parts = parts
-    this.#cursors = new Cursors(parts.door, parts.clock, parts.bounds)
+    this.#cursors = new TextCursors(parts.door, parts.clock, parts.bounds)
   }
 
   /**
@@ -80,7 +80,7 @@ export class TextDoor {
     return reply
   }
 
-  #run(command: TextCommand, client: Door, signal: AbortSignal): Promise<TextReply> | TextReply {
+  #run(command: TextCommand, client: Gateway, signal: AbortSignal): Promise<TextReply> | TextReply {
     switch (command.do) {
       case 'refuse':
         return { text: command.reply }
@@ -115,7 +115,7 @@ export class TextDoor {
     return this.#cursors.close()
   }
 
-  async #metrics(door: Door): Promise<TextReply> {
+  async #metrics(door: Gateway): Promise<TextReply> {
     const refusal = door.refusal(textRules.metrics, clusterResource)
     if (refusal !== null) return errorOf(refusal, '')
     const { clock, nodeId, clusterId, raft, address } = this.#parts
@@ -135,7 +135,7 @@ export class TextDoor {
     return { text: JSON.stringify(metrics, null, 2), line: JSON.stringify(metrics) }
   }
 
-  async #register(door: Door, name: string): Promise<TextReply> {
+  async #register(door: Gateway, name: string): Promise<TextReply> {
     if (newTopicNameProblem(name) !== null) return noName
     if (door.topic(name).error === 'NONE') return ok
     // Share a creation in progress only within one principal, because other principals may have different permissions.
@@ -149,7 +149,7 @@ export class TextDoor {
     }
   }
 
-  async #makeTopic(door: Door, name: string): Promise<TextReply> {
+  async #makeTopic(door: Gateway, name: string): Promise<TextReply> {
     const { clock } = this.#parts
     const made = await door.registerTopic(name)
     if (made.error === 'NONE') return ok
@@ -162,7 +162,7 @@ export class TextDoor {
     return ok
   }
 
-  #take(client: Door, command: Extract<TextCommand, { readonly do: 'get' | 'skip' }>): Promise<TextReply> {
+  #take(client: Gateway, command: Extract<TextCommand, { readonly do: 'get' | 'skip' }>): Promise<TextReply> {
     const { topic: name, group } = command
     if (group !== null && (group === '' || group.length > groupNameMax)) {
       return Promise.resolve({ text: 'ERR invalid group name' })
@@ -180,7 +180,7 @@ export class TextDoor {
   }
 }
 
-async function put(door: Door, name: string, payload: string): Promise<TextReply> {
+async function put(door: Gateway, name: string, payload: string): Promise<TextReply> {
   if (newTopicNameProblem(name) !== null) return noName
   const done = await door.produce(name, null, [{ value: Buffer.from(payload) }])
   return done.error === 'NONE' ? ok : errorOf(done, name)
@@ -192,20 +192,20 @@ async function onQueue(topic: string, work: () => Promise<QueueReply>): Promise<
   return 'text' in reply ? reply : errorOf(reply, topic)
 }
 
-async function withTopic(door: Door, name: string, work: (topic: Topic) => Promise<TextReply>): Promise<TextReply> {
+async function withTopic(door: Gateway, name: string, work: (topic: Topic) => Promise<TextReply>): Promise<TextReply> {
   if (topicNameProblem(name) !== null) return noName
   const known = door.topic(name)
   const found = known.error === 'NONE' ? known : await door.find(name)
   return found.error === 'NONE' ? work(found.topic) : errorOf(found, name)
 }
 
-async function state(door: Door, topic: Topic): Promise<TextReply> {
+async function state(door: Gateway, topic: Topic): Promise<TextReply> {
   const told = await door.views(topic.partitions.slice(0, partitionsMax))
   return { text: JSON.stringify(stateOf(told, topic.partitions.length)) }
 }
 
 async function fetch(
-  door: Door,
+  door: Gateway,
   topic: Topic,
   asked: Extract<TextCommand, { readonly do: 'fetch' }>,
 ): Promise<TextReply> {

@@ -5,15 +5,15 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { LeftPlace } from './partition-cursor.ts'
+import type { UncommittedPosition } from './partition-cursor.ts'
 
 /** The positions that one term's cursor left behind. */
-export interface Left {
+export interface EndedCursor {
   readonly groupId: string
   readonly topicId: TopicId
   readonly term: number
   readonly leftMs: number
-  readonly places: Promise<readonly LeftPlace[]>
+  readonly places: Promise<readonly UncommittedPosition[]>
 }
 
 /** How long positions are kept. Older ones are useless: the group has been moved since, or no client reads with it. */
@@ -25,16 +25,16 @@ const keptMsMax = 60_000
 const cursorsMax = 10_000
 const termsMax = 20
 
-export class LeftPlaces {
+export class UncommittedPositions {
   readonly #clock: Clock
   /** By group and topic, the most recently added last. */
-  readonly #left = new Map<string, readonly Left[]>()
+  readonly #left = new Map<string, readonly EndedCursor[]>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  add(groupId: string, topicId: TopicId, term: number, places: Promise<readonly LeftPlace[]>): void {
+  add(groupId: string, topicId: TopicId, term: number, places: Promise<readonly UncommittedPosition[]>): void {
     const key = keyOf(groupId, topicId)
     const before = this.#of(key).slice(1 - termsMax)
     this.#left.delete(key)
@@ -45,12 +45,12 @@ export class LeftPlaces {
     }
   }
 
-  async of(groupId: string, topicId: TopicId): Promise<readonly LeftPlace[]> {
+  async of(groupId: string, topicId: TopicId): Promise<readonly UncommittedPosition[]> {
     return (await Promise.all(this.#of(keyOf(groupId, topicId)).map(({ places }) => places))).flat()
   }
 
   /** Returns the latest entry of each cursor that no later term has taken over. */
-  waiting(): readonly Left[] {
+  waiting(): readonly EndedCursor[] {
     return [...this.#left.keys()].flatMap(key => this.#of(key).slice(-1))
   }
 
@@ -62,7 +62,7 @@ export class LeftPlaces {
     else this.#left.set(key, later)
   }
 
-  #of(key: string): readonly Left[] {
+  #of(key: string): readonly EndedCursor[] {
     const sinceMs = this.#clock.monotonicMs() - keptMsMax
     return (this.#left.get(key) ?? []).filter(({ leftMs }) => leftMs >= sinceMs)
   }

@@ -2,7 +2,7 @@
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import { producersBehind } from '../copies.ts'
+import { producersAfter } from '../copies.ts'
 import type { ChainRecord, RestoredSegment } from '../events.ts'
 import type { Batch } from '../messages.ts'
 import { later, type SegmentFacts, type SegmentStore } from '../store.ts'
@@ -54,7 +54,7 @@ export class MemoryStore {
       producersAtBase: restored.sealedEnd === null ? restored.producersAtBase : null,
       bytes: batches.reduce((sum, batch) => sum + batch.bytes, 0),
       // A log that does not know them is asked.
-      producers: restored.segment % 2 === 0 ? null : producersBehind(restored.producersAtBase, batches, 0),
+      producers: restored.segment % 2 === 0 ? null : producersAfter(restored.producersAtBase, batches, 0),
     }))
   }
 
@@ -114,7 +114,7 @@ export class MemoryStore {
   #producersAtEnd(segment: SegmentId, end: Offset, nowMs: number): readonly ProducerState[] | null {
     const held = this.#visible.get(segment)
     const batches = held?.batches.filter(batch => batch.end <= end) ?? []
-    return held === undefined ? null : producersBehind(held.producersAtBase, batches, nowMs)
+    return held === undefined ? null : producersAfter(held.producersAtBase, batches, nowMs)
   }
 
   read(segment: SegmentId, from: Offset, bytesMax: number): readonly Batch[] {

@@ -22,7 +22,7 @@ import {
   writtenOperations,
   writtenPrincipal,
 } from '../../security/written-rule.ts'
-import { type Cluster, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
@@ -77,7 +77,7 @@ function asSent({ patternType: resourcePatternType, permission: permissionType, 
   return { ...acl, resourcePatternType, permissionType }
 }
 
-async function findAcls(cluster: Cluster, flags: FilterFlags): Promise<Acl[]> {
+async function findAcls(cluster: ClusterConnection, flags: FilterFlags): Promise<Acl[]> {
   const asked = resourcesOf(flags)
   const wanted = asked.length === 0 ? [{ resourceType: any, resourceName: null }] : asked
   const answers = await Promise.all(

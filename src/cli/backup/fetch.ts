@@ -9,13 +9,13 @@ import { exitCodes } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { readBackupApi } from '../../broker/internal/backups.ts'
 import { pieceBytes } from '../../log/background-pace.ts'
-import type { Asking } from '../client/broker-ask.ts'
+import type { BrokerConnection } from '../client/broker-ask.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { StoredFile } from './folder.ts'
 
 /** The broker no longer has the files of this point in time. The command can start a new backup at a later one. */
-export class MomentLost extends Error {
-  override readonly name = 'MomentLost'
+export class SnapshotLostError extends Error {
+  override readonly name = 'SnapshotLostError'
 }
 
 export interface Fetched {
@@ -36,8 +36,8 @@ export interface Fetched {
   isProven: boolean
 }
 
-export interface FetchParts {
-  readonly broker: Asking
+export interface FetchDeps {
+  readonly broker: BrokerConnection
   readonly backup: number
   readonly signal: AbortSignal
   readonly onBytes: (count: number) => void
@@ -47,7 +47,7 @@ export interface FetchParts {
 
 const wantedMax = 200
 
-export async function fetchFiles(files: readonly Fetched[], parts: FetchParts): Promise<void> {
+export async function fetchFiles(files: readonly Fetched[], parts: FetchDeps): Promise<void> {
   let at = 0
   let open: fs.FileHandle | null = null
   try {
@@ -90,14 +90,14 @@ export async function fetchFiles(files: readonly Fetched[], parts: FetchParts): 
   }
 }
 
-async function ask(files: readonly Fetched[], { broker, backup }: FetchParts) {
+async function ask(files: readonly Fetched[], { broker, backup }: FetchDeps) {
   const wanted = files.map(({ file, position, checksum, isProven }) => ({
     file,
     position,
     checksumBefore: isProven || position === 0 ? -1 : checksum,
   }))
   const { errorCode, refusal, pieces } = await broker.ask(readBackupApi, 0, { backup, wanted })
-  if (errorCode !== 0) throw new MomentLost(refusal ?? 'the broker rejected the request')
+  if (errorCode !== 0) throw new SnapshotLostError(refusal ?? 'the broker rejected the request')
   return pieces
 }
 

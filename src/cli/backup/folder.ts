@@ -41,7 +41,7 @@ export interface Stored {
   readonly manifest: Manifest
 }
 
-export interface Made extends Stored {
+export interface FinishedBackup extends Stored {
   readonly newBytes: number
   /** Files that are corrupt at the broker, or objects that its store lacks. */
   readonly damaged: readonly string[]
@@ -99,7 +99,7 @@ async function readManifest(folder: string): Promise<Manifest | null> {
 }
 
 /** The backup in progress. */
-export class Unfinished {
+export class BackupInProgress {
   readonly #folder: string
   readonly path: string
   /** The immutable files that this or an earlier attempt has completed, by path. */
@@ -110,8 +110,8 @@ export class Unfinished {
     this.path = join(folder, unfinishedName)
   }
 
-  static async open(folder: string): Promise<Unfinished> {
-    const unfinished = new Unfinished(folder)
+  static async open(folder: string): Promise<BackupInProgress> {
+    const unfinished = new BackupInProgress(folder)
     await fs.mkdir(unfinished.path, { recursive: true })
     const lines = await fs.readFile(join(unfinished.path, progressName), 'utf8').catch(() => '')
     for (const line of lines.split('\n')) {

@@ -13,7 +13,7 @@ import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
-import { Progress } from '../terminal/progress.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { disklessNote, findBackup, isBackupPath, type Stored, type StoredFile, syncFolders } from './folder.ts'
 import { restoreStore, volumesNote } from './store-backup.ts'
 
@@ -56,7 +56,7 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
         `${target} is not empty (${found[0]}); a backup can be restored only into an empty directory`,
       )
     await putBack(path, target, manifest.files)
-    await beginNewLife(target)
+    await markNewGeneration(target)
   } finally {
     await lock.release()
   }
@@ -105,7 +105,7 @@ function tell({ path, manifest }: Stored, field: 'dataDir' | 'store', target: st
  * Marks the directory as an older state, so that the next start begins a new cluster generation. Clients may have seen
  * data written after the backup, so ids and epochs of that time must not be reused.
  */
-async function beginNewLife(target: string): Promise<void> {
+async function markNewGeneration(target: string): Promise<void> {
   const disk = nodeDisk(target)
   const identity = await loadIdentity(disk)
   if (identity !== null) await saveIdentity(disk, { ...identity, ...ofOlderState })
@@ -113,7 +113,7 @@ async function beginNewLife(target: string): Promise<void> {
 
 async function putBack(from: string, target: string, files: readonly StoredFile[]): Promise<void> {
   const folders = new Set<string>([target])
-  using progress = new Progress()
+  using progress = new ProgressLine()
   let done = 0
   try {
     // Write `identity` last, because a directory without it is recognized as incomplete.

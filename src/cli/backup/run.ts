@@ -17,7 +17,7 @@ import {
 import { lowerPriority } from '../../platform/priority.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
-import { type Asking, withBroker } from '../client/broker-ask.ts'
+import { type BrokerConnection, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
 import { verdictOf } from '../inspect/run.ts'
@@ -25,22 +25,22 @@ import { CliError, everyError, interruptedExitCode } from '../terminal/failure.t
 import { interrupted } from '../terminal/interrupt.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
-import { Progress } from '../terminal/progress.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { version } from '../terminal/version.ts'
-import { type Fetched, fetchFiles, MomentLost } from './fetch.ts'
+import { type Fetched, fetchFiles, SnapshotLostError } from './fetch.ts'
 import {
+  BackupInProgress,
   backupsIn,
   copy,
   disklessNote,
+  type FinishedBackup,
   findBackup,
   isBackupPath,
   keepNewest,
   linkOrCopy,
-  type Made,
   type Manifest,
   type Stored,
   type StoredFile,
-  Unfinished,
 } from './folder.ts'
 import { backUpStore, volumesNote } from './store-backup.ts'
 
@@ -117,7 +117,7 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
   throw new CliError(exitCodes.unreachable, `no broker responds at ${given.map(addressText).join(',')}; ${hint}`)
 }
 
-async function whileMomentsLast(folder: string, address: Address, signal: AbortSignal): Promise<Made> {
+async function whileMomentsLast(folder: string, address: Address, signal: AbortSignal): Promise<FinishedBackup> {
   for (let moments = 1; ; moments++) {
     try {
       const made = await withBroker(address, broker => backUp(folder, broker, signal), answerMsMax)
@@ -127,7 +127,7 @@ async function whileMomentsLast(folder: string, address: Address, signal: AbortS
       )
       return await backUpStore(folder, made.statelessStore, made.clusterId, signal)
     } catch (error) {
-      if (!(error instanceof MomentLost)) throw error
+      if (!(error instanceof SnapshotLostError)) throw error
       if (moments === momentsMax)
         throw new CliError(exitCodes.runtime, `${error.message}; run the command again to resume`)
       note(`${error.message}; continuing with a later point in time`)
@@ -137,9 +137,9 @@ async function whileMomentsLast(folder: string, address: Address, signal: AbortS
 
 async function backUp(
   folder: string,
-  broker: Asking,
+  broker: BrokerConnection,
   signal: AbortSignal,
-): Promise<Made | { readonly statelessStore: string; readonly clusterId: string }> {
+): Promise<FinishedBackup | { readonly statelessStore: string; readonly clusterId: string }> {
   const begun = await begin(broker)
   const { errorCode, refusal, backup: id, takenAtMs, clusterId, nodeId, nodes } = begun
   if (errorCode === clusterAuthorizationFailed) throw new CliError(exitCodes.denied, refusal ?? 'not allowed')
@@ -149,12 +149,12 @@ async function backUp(
   // store does not, because it must keep up with the cluster.
   lowerPriority(19)
   try {
-    const unfinished = await Unfinished.open(folder)
+    const unfinished = await BackupInProgress.open(folder)
     const before = (await backupsIn(folder)).length === 0 ? null : await findBackup(folder)
     const listed = await listFiles(broker, id, begun.files)
     const files: StoredFile[] = []
     const missing = await takeKnown({ broker, id, listed, unfinished, before }, files)
-    using progress = new Progress()
+    using progress = new ProgressLine()
     const fresh: StoredFile[] = []
     let newBytes = 0
     await fetchFiles(missing, {
@@ -191,7 +191,7 @@ async function backUp(
 }
 
 /** Begins a backup, with retries: the broker may not have ended one that was interrupted a moment ago. */
-async function begin(broker: Asking) {
+async function begin(broker: BrokerConnection) {
   for (let attempts = 1; ; attempts++) {
     const begun = await broker.ask(beginBackupApi, 0, { canCopyStore: true }).catch(() => {
       throw new CliError(
@@ -204,11 +204,11 @@ async function begin(broker: Asking) {
   }
 }
 
-async function listFiles(broker: Asking, backup: number, count: number): Promise<Listed[]> {
+async function listFiles(broker: BrokerConnection, backup: number, count: number): Promise<Listed[]> {
   const listed: Listed[] = []
   while (listed.length < count) {
     const { errorCode, refusal, files } = await broker.ask(listBackupApi, 0, { backup, from: listed.length })
-    if (errorCode !== 0 || files.length === 0) throw new MomentLost(refusal ?? 'the broker rejected the request')
+    if (errorCode !== 0 || files.length === 0) throw new SnapshotLostError(refusal ?? 'the broker rejected the request')
     const stranger = files.find(({ path }) => !isBackupPath(path))
     if (stranger !== undefined)
       throw new CliError(
@@ -220,11 +220,11 @@ async function listFiles(broker: Asking, backup: number, count: number): Promise
   return listed
 }
 
-interface KnownParts {
-  readonly broker: Asking
+interface KnownDeps {
+  readonly broker: BrokerConnection
   readonly id: number
   readonly listed: readonly Listed[]
-  readonly unfinished: Unfinished
+  readonly unfinished: BackupInProgress
   readonly before: Stored | null
 }
 
@@ -232,7 +232,7 @@ interface KnownParts {
  * Reuses files from the previous backup or attempt, and returns the files to download. Immutable ones come first,
  * because an interrupted attempt keeps them.
  */
-async function takeKnown(parts: KnownParts, files: StoredFile[]): Promise<Fetched[]> {
+async function takeKnown(parts: KnownDeps, files: StoredFile[]): Promise<Fetched[]> {
   const { listed, unfinished, before } = parts
   const had = new Map(before?.manifest.files.map(file => [file.path, file]))
   const sourceOf = (path: string) => (unfinished.has.has(path) ? unfinished.at(path) : join(before?.path ?? '', path))
@@ -270,7 +270,7 @@ async function takeKnown(parts: KnownParts, files: StoredFile[]): Promise<Fetche
  * tails of the seal files. Names are not enough, because a node that was restored from an older backup reuses some.
  */
 async function sameSegments(
-  { broker, id, listed }: KnownParts,
+  { broker, id, listed }: KnownDeps,
   knownOf: (path: string) => StoredFile | undefined,
   sourceOf: (path: string) => string,
 ): Promise<ReadonlySet<string>> {
@@ -282,7 +282,8 @@ async function sameSegments(
   for (let at = 0; at < asked.length; ) {
     const wanted = asked.slice(at, at + tailsMax).map(({ file, position }) => ({ file, position, checksumBefore: -1 }))
     const { errorCode, refusal, pieces } = await broker.ask(readBackupApi, 0, { backup: id, wanted })
-    if (errorCode !== 0 || pieces.length === 0) throw new MomentLost(refusal ?? 'the broker rejected the request')
+    if (errorCode !== 0 || pieces.length === 0)
+      throw new SnapshotLostError(refusal ?? 'the broker rejected the request')
     for (const piece of pieces) {
       const { path, known, position } = asked[at++] as (typeof asked)[number]
       if (piece.end !== known.end || piece.bytes === null) continue
@@ -303,7 +304,11 @@ async function readFrom(path: string, position: number): Promise<Buffer> {
   }
 }
 
-async function tell({ path, manifest, newBytes, damaged }: Made, removed: readonly string[], flags: OutputFlags) {
+async function tell(
+  { path, manifest, newBytes, damaged }: FinishedBackup,
+  removed: readonly string[],
+  flags: OutputFlags,
+) {
   const bytes = manifest.files.reduce((sum, file) => sum + file.end, 0)
   const row = { path, files: manifest.files.length, bytes, newBytes }
   await show(flags.output, {

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { emptyRope, ropeOf } from '../../base/rope.ts'
-import { sideBySide } from '../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../base/side-by-side.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { findCluster } from '../../engine/stateless/store.ts'
 import { sleep } from '../../io/clock.ts'
@@ -16,17 +16,17 @@ import { nodeClock, whileAlive } from '../../platform/clock.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
 import { bytesText, counted } from '../terminal/output.ts'
-import { Progress } from '../terminal/progress.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { version } from '../terminal/version.ts'
 import {
+  BackupInProgress,
   backupsIn,
+  type FinishedBackup,
   findBackup,
   linkOrCopy,
-  type Made,
   type Manifest,
   type Stored,
   type StoredFile,
-  Unfinished,
 } from './folder.ts'
 
 /**
@@ -43,18 +43,23 @@ export const volumesNote =
   'this backup lacks the records that were only on --journal-store volumes, usually up to a minute of them, and may have a part of a transaction; after a restore, start the cluster once with --accept-data-loss and without the old volumes'
 
 /** Backs up an object store. `cluster` may be null if the store has only one cluster. */
-export function backUpStore(folder: string, url: string, cluster: string | null, signal: AbortSignal): Promise<Made> {
+export function backUpStore(
+  folder: string,
+  url: string,
+  cluster: string | null,
+  signal: AbortSignal,
+): Promise<FinishedBackup> {
   return withStore(url, true, signal, async store => {
     const clusterId = await findCluster(store, cluster, null).catch(error => {
       if (!(error instanceof TidelogError && error.code === 'CONFIG')) throw error
       throw new CliError(exitCodes.config, error.message.replaceAll('--restore', '--cluster'))
     })
     if (clusterId === null) throw new CliError(exitCodes.notFound, `${url} has no cluster; correct --store`)
-    const unfinished = await Unfinished.open(folder)
+    const unfinished = await BackupInProgress.open(folder)
     const before = (await backupsIn(folder)).length === 0 ? null : await findBackup(folder)
     const had = new Map(before?.manifest.files.map(file => [file.path, file]))
     const files = new Map<string, StoredFile>()
-    using progress = new Progress()
+    using progress = new ProgressLine()
     let newBytes = 0
     const copy = async (entry: ObjectEntry) => {
       signal.throwIfAborted()
@@ -134,7 +139,7 @@ export function restoreStore({ path, manifest }: Stored, url: string): Promise<v
       throw new CliError(exitCodes.runtime, `${url} is not empty (${other.key}); ${advice}`)
     }
     await store.put(claim, emptyRope, 0, false)
-    using progress = new Progress()
+    using progress = new ProgressLine()
     let done = 0
     const put = async (file: StoredFile) => {
       const from = join(path, file.path)
@@ -149,7 +154,7 @@ export function restoreStore({ path, manifest }: Stored, url: string): Promise<v
     const { last = [], first = [] } = Object.groupBy(manifest.files, file =>
       parseMetadataKey(keyOf(file)) === null ? 'first' : 'last',
     )
-    for (const some of [first, last]) await sideBySide(putsMax, some, put)
+    for (const some of [first, last]) await forEachConcurrently(putsMax, some, put)
   })
 }
 

@@ -11,14 +11,14 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type MessageToProduce, Producer } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
-import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import type { codecs } from '../client/sender.ts'
 import { readPartitions } from '../consume/partition-reader.ts'
 import { attempt, CliError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, type Json, note, paint, show } from '../terminal/output.ts'
-import { Progress } from '../terminal/progress.ts'
+import { ProgressLine } from '../terminal/progress.ts'
 import { type Percentiles, percentilesOf, rounded } from './percentiles.ts'
 
 interface BenchFlags extends BrokerFlags, OutputFlags {
@@ -50,7 +50,7 @@ interface Result {
 }
 
 interface Bench {
-  readonly cluster: Cluster
+  readonly cluster: ClusterConnection
   readonly topic: TopicFacts
   readonly flags: BenchFlags
   readonly signal: AbortSignal
@@ -81,7 +81,7 @@ interface Place extends AsyncDisposable {
   readonly topic: TopicFacts
 }
 
-async function placeFor(cluster: Cluster, flags: BenchFlags): Promise<Place> {
+async function placeFor(cluster: ClusterConnection, flags: BenchFlags): Promise<Place> {
   if (flags.topic !== undefined) {
     return { topic: await cluster.topic(flags.topic), [Symbol.asyncDispose]: () => Promise.resolve() }
   }
@@ -144,7 +144,7 @@ async function measureProducer(bench: Bench): Promise<Result> {
   let taken = 0
   let acknowledged = 0
   let requests = 0
-  using progress = new Progress()
+  using progress = new ProgressLine()
   const work = async () => {
     while (taken < records && !signal.aborted) {
       const count = Math.min(batchRecords, records - taken)
@@ -176,7 +176,7 @@ async function measureProducer(bench: Bench): Promise<Result> {
 async function measureConsumer({ cluster, topic, signal }: Bench): Promise<Result> {
   let records = 0
   let bytes = 0
-  using progress = new Progress()
+  using progress = new ProgressLine()
   const startedMs = performance.now()
   await readPartitions(cluster, topic, {
     from: { at: 'beginning' },
@@ -225,7 +225,7 @@ async function measureLatency(bench: Bench): Promise<Result> {
   const startedMs = performance.now()
   const run = randomBytes(4).toString('hex')
   const sends: Promise<unknown>[] = []
-  using progress = new Progress()
+  using progress = new ProgressLine()
   try {
     for (let i = 0; i < total && !signal.aborted; i++) {
       const due = startedMs + (i * 1000) / rate
@@ -265,7 +265,7 @@ function resultOf(part: Part, records: number, tookMs: number, bytes: number, la
   }
 }
 
-async function showResults(results: readonly Result[], cluster: Cluster, flags: BenchFlags): Promise<void> {
+async function showResults(results: readonly Result[], cluster: ClusterConnection, flags: BenchFlags): Promise<void> {
   const { size, batchRecords, inFlight, acks, compression, rate, partitions } = flags
   const settings = {
     valueBytes: size,

@@ -4,10 +4,10 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
 import { type Authority, issue } from '../../server/tls/certificate.ts'
-import { lacksKey, lasting, makeAuthority, readAuthority, writeIssued } from '../../server/tls/certificate-files.ts'
+import { lacksKey, makeAuthority, readAuthority, validityFor, writeIssued } from '../../server/tls/certificate-files.ts'
 import { CliError } from '../terminal/failure.ts'
 
-interface Wish {
+interface CertificateRequest {
   readonly name: string
   /** Empty for a client certificate. */
   readonly hosts: readonly string[]
@@ -16,7 +16,7 @@ interface Wish {
 const authorityName = 'authority'
 
 export async function issueFor(
-  { name, hosts }: Wish,
+  { name, hosts }: CertificateRequest,
   { dir, days }: { readonly dir: string; readonly days: number },
 ): Promise<void> {
   const isName = (text: string) => /^[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?$/i.test(text)
@@ -25,11 +25,11 @@ export async function issueFor(
   if (name === authorityName) throw new CliError(exitCodes.usage, `'${name}' is reserved for the files of the CA`)
   await mkdir(dir, { recursive: true, mode: 0o700 })
   const authority = await authorityIn(dir)
-  const issued = issue({ name, hosts: reachedAs(hosts), ...lasting(days) }, authority)
+  const issued = issue({ name, hosts: reachedAs(hosts), ...validityFor(days) }, authority)
   const file = name.replaceAll(':', '-')
   await writeIssued(dir, file, issued)
   const [certificate, key] = [join(dir, `${file}.pem`), join(dir, `${file}.key`)]
-  const until = new Date(lasting(days).toMs).toISOString().slice(0, 10)
+  const until = new Date(validityFor(days).toMs).toISOString().slice(0, 10)
   process.stdout.write(`${certificate} and ${key} are valid until ${until}\n`)
   if (hosts.length === 0) return
   const ca = join(dir, `${authorityName}.pem`)

@@ -7,7 +7,7 @@ import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-ask.ts'
 
-export interface OwnRequest<A extends Api> {
+export interface DirectRequest<A extends Api> {
   /** The action, for error messages. Example: `describe group senders`. */
   readonly doing: string
   readonly api: A
@@ -16,9 +16,9 @@ export interface OwnRequest<A extends Api> {
 }
 
 /** Tries the addresses in order until one responds. Uses the newest version of the API that tidelog knows. */
-export async function askOwn<A extends Api>(
+export async function sendDirectRequest<A extends Api>(
   addresses: readonly Address[],
-  { doing, api, body, waitMs = 30_000 }: OwnRequest<A>,
+  { doing, api, body, waitMs = 30_000 }: DirectRequest<A>,
 ): Promise<Body<A['response']>> {
   let why = ''
   for (const address of addresses) {

@@ -9,7 +9,7 @@ const againMs = 200
  * Returns the first good response, or the last response when the time is up. An unreachable or unhealthy broker is
  * retried until then, and its last error is thrown.
  */
-export async function askUntil<T>(waitMs: number, ask: () => Promise<T>, isGood: (answer: T) => boolean): Promise<T> {
+export async function pollUntil<T>(waitMs: number, ask: () => Promise<T>, isGood: (answer: T) => boolean): Promise<T> {
   const endMs = performance.now() + waitMs
   for (;;) {
     const isLast = performance.now() >= endMs

@@ -22,7 +22,7 @@ const answerMsMax = 3_000
 const answerBytesMax = 16 << 20
 const brokerResource = 4
 
-export interface Asking {
+export interface BrokerConnection {
   ask<A extends Api>(api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>>
 }
 
@@ -32,7 +32,7 @@ export interface Asking {
  */
 export async function withBroker<T>(
   address: Address,
-  task: (broker: Asking) => Promise<T>,
+  task: (broker: BrokerConnection) => Promise<T>,
   waitMsMax = answerMsMax,
 ): Promise<T> {
   const socket = await socketTo(address)

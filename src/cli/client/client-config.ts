@@ -12,7 +12,7 @@ import { decodeText } from '../../base/text-file.ts'
 import { parseConfigFile } from '../../server/settings/config-file.ts'
 import type { Findings } from '../../server/settings/given-setting.ts'
 import { jaasForm, parseJaas } from '../../server/settings/jaas.ts'
-import { asksLogin, securityProtocols, usesTls } from '../../server/settings/kafka-listeners.ts'
+import { isSaslProtocol, securityProtocols, usesTls } from '../../server/settings/kafka-listeners.ts'
 import { CliError } from '../terminal/failure.ts'
 import { type ClientFile, readBytes, tlsIn } from './client-tls.ts'
 import { withServerName } from './server-name.ts'
@@ -60,7 +60,7 @@ function useBootstrapServers(command: Command): void {
 }
 
 /** Returns `user:password` for HTTP Basic authentication, or null if no SASL credentials are configured. */
-export function basicLogin(): string | null {
+export function basicCredentials(): string | null {
   const { username, password } = clientSecurity().sasl ?? {}
   return typeof username === 'string' && typeof password === 'string' ? `${username}:${password}` : null
 }
@@ -89,7 +89,7 @@ export function securityIn(path: string, text: string): ClientSecurity {
   if (protocol === undefined) throw file.wrong(`security.protocol must be one of ${securityProtocols.join(', ')}`)
   return {
     ...(usesTls(protocol) && { tls: tlsIn(file) }),
-    ...(asksLogin(protocol) && { sasl: saslIn(file) }),
+    ...(isSaslProtocol(protocol) && { sasl: saslIn(file) }),
   }
 }
 

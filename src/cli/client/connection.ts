@@ -64,7 +64,7 @@ export interface TopicFacts {
   readonly partitions: readonly PartitionFacts[]
 }
 
-export interface OffsetQuestion {
+export interface OffsetQuery {
   readonly topic: string
   readonly partition: number
   readonly leader: number
@@ -72,7 +72,7 @@ export interface OffsetQuestion {
   readonly at: number
 }
 
-export interface OffsetAnswer {
+export interface OffsetResult {
   readonly topic: string
   readonly partition: number
   /** -1 if no record has that timestamp or a later one. */
@@ -82,12 +82,12 @@ export interface OffsetAnswer {
 export const offsetAt = { beginning: -2, end: -1 } as const
 
 /** Runs `work` with a connection to the cluster, and always closes the connection afterwards. */
-export async function withCluster<T>(brokers: string, work: (cluster: Cluster) => Promise<T>): Promise<T> {
-  await using cluster = await Cluster.connect(parseBrokers(brokers))
+export async function withCluster<T>(brokers: string, work: (cluster: ClusterConnection) => Promise<T>): Promise<T> {
+  await using cluster = await ClusterConnection.connect(parseBrokers(brokers))
   return await work(cluster)
 }
 
-export class Cluster implements AsyncDisposable {
+export class ClusterConnection implements AsyncDisposable {
   readonly addresses: readonly Address[]
   readonly admin: kafka.Admin
   readonly #versions: ReadonlyMap<string, readonly [number, number]>
@@ -99,7 +99,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** Rejects with exit code 3 if no broker responds. */
-  static async connect(addresses: readonly Address[]): Promise<Cluster> {
+  static async connect(addresses: readonly Address[]): Promise<ClusterConnection> {
     const probe = new kafka.Admin({ ...clientOptions(addresses), retries: 0, requestTimeout: connectMsMax })
     let apis: readonly ApiRange[]
     try {
@@ -109,7 +109,7 @@ export class Cluster implements AsyncDisposable {
     } finally {
       await probe.close().catch(() => undefined)
     }
-    return new Cluster(addresses, new kafka.Admin(clientOptions(addresses)), apis)
+    return new ClusterConnection(addresses, new kafka.Admin(clientOptions(addresses)), apis)
   }
 
   /** The addresses that the user gave, for messages. */
@@ -177,7 +177,7 @@ export class Cluster implements AsyncDisposable {
    * Looks up offsets by timestamp, or the start and end offsets, at all leaders in parallel. With `isCommitted` the end
    * is the last stable offset, which is before the first open transaction.
    */
-  async offsets(questions: readonly OffsetQuestion[], isCommitted = false): Promise<OffsetAnswer[]> {
+  async offsets(questions: readonly OffsetQuery[], isCommitted = false): Promise<OffsetResult[]> {
     const byLeader = Map.groupBy(questions, ({ leader }) => leader)
     const answers = await Promise.all(
       [...byLeader].map(async ([leader, ofLeader]) => {
@@ -312,7 +312,7 @@ function partitionFacts(partition: kafka.metadataV12.MetadataResponsePartition):
   }
 }
 
-function requireLeader(leader: number, { topic, partition }: OffsetQuestion): number {
+function requireLeader(leader: number, { topic, partition }: OffsetQuery): number {
   if (leader >= 0) return leader
   throw new CliError(exitCodes.runtime, `partition ${partition} of ${topic} has no leader now; try again later`)
 }

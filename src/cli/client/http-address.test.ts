@@ -7,9 +7,9 @@ import { flattenRope } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { encodeResponse } from '../../wire/exchange.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { askUntil } from './ask-until.ts'
-import { findHttpDoor } from './http-address.ts'
-import { refuseAnotherBroker } from './http-api.ts'
+import { pollUntil } from './ask-until.ts'
+import { findHttpEndpoint } from './http-address.ts'
+import { requireSameBroker } from './http-api.ts'
 
 async function listening(server: Server): Promise<number> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -29,7 +29,7 @@ it('the usual port is tried where no broker answers yet: one that starts has onl
   const http = createServer()
   const port = await listening(http)
   try {
-    assert.deepEqual(await findHttpDoor({ brokers }, port), {
+    assert.deepEqual(await findHttpEndpoint({ brokers }, port), {
       address: { host: '127.0.0.1', port },
       isCertain: false,
       isBrokerSilent: true,
@@ -37,7 +37,7 @@ it('the usual port is tried where no broker answers yet: one that starts has onl
   } finally {
     http.close()
   }
-  await assert.rejects(findHttpDoor({ brokers }, port), {
+  await assert.rejects(findHttpEndpoint({ brokers }, port), {
     exitCode: 3,
     message: /^no broker responds at 127\.0\.0\.1:\d+; /,
   })
@@ -48,10 +48,10 @@ it('--wait goes on while the broker is silent, though the usual port names anoth
   const http = createHttpServer((_, response) => response.end('{"doors":{"kafka":"0.0.0.0:1"}}'))
   t.after(() => http.close())
   const port = await listening(http)
-  const ask = async () => refuseAnotherBroker(await findHttpDoor(flags, port), flags)
+  const ask = async () => requireSameBroker(await findHttpEndpoint(flags, port), flags)
   await assert.rejects(ask(), { exitCode: 3, message: /belongs to another broker \(0\.0\.0\.0:1\)/ })
   let tries = 0
-  await askUntil(
+  await pollUntil(
     60_000,
     async () => (++tries < 3 ? ask() : undefined),
     () => true,
@@ -68,7 +68,7 @@ it('names the missing ACL, and does not try the usual port, when an older broker
   const broker = createServer(socket => socket.on('data', () => socket.write(responses.shift() ?? '')))
   const other = createServer()
   t.after(() => [broker.close(), other.close()])
-  await assert.rejects(findHttpDoor({ brokers: `127.0.0.1:${await listening(broker)}` }, await listening(other)), {
+  await assert.rejects(findHttpEndpoint({ brokers: `127.0.0.1:${await listening(broker)}` }, await listening(other)), {
     exitCode: 4,
     message: /DESCRIBE_CONFIGS on the cluster; or give its HTTP port with --http/,
   })

@@ -10,7 +10,7 @@ import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags } from '../terminal/options.ts'
 import { brokerConfigAt } from './broker-ask.ts'
 import { parseBrokers } from './brokers.ts'
-import { askApi, type HttpDoor, isObject } from './http-api.ts'
+import { askApi, type HttpEndpoint, isObject } from './http-api.ts'
 import { unreachable } from './unreachable.ts'
 
 const httpPort = 8080
@@ -21,7 +21,7 @@ const configName = 'tidelog.http.address'
  * Uses `--http` if given, otherwise the address reported by the first broker that responds, otherwise the default port
  * on the first broker's host.
  */
-export async function findHttpDoor(flags: BrokerFlags & HttpFlags, usualPort = httpPort): Promise<HttpDoor> {
+export async function findHttpEndpoint(flags: BrokerFlags & HttpFlags, usualPort = httpPort): Promise<HttpEndpoint> {
   if (flags.http !== undefined) return { address: parseHttp(flags.http), isCertain: true }
   const brokers = parseBrokers(flags.brokers)
   let isAnswered = false

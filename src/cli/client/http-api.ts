@@ -8,17 +8,17 @@ import { type Address, addressText, isLoopback, parseAddress } from '../../platf
 import { CliError, everyError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { parseBrokers } from './brokers.ts'
-import { basicLogin, clientSecurity } from './client-config.ts'
+import { basicCredentials, clientSecurity } from './client-config.ts'
 
 const answerMsMax = 10_000
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number
   readonly body: unknown
 }
 
 /** Requests a JSON document. Rejects with exit code 3 if the server does not respond. */
-export async function askHttp(address: Address, path: string): Promise<Answer> {
+export async function askHttp(address: Address, path: string): Promise<HttpResponse> {
   const { status, text } = await askText(address, path)
   return { status, body: parsed(text) }
 }
@@ -44,7 +44,7 @@ function send(
   tls: ConnectionOptions | undefined,
 ): Promise<{ readonly status: number; readonly text: string }> {
   const { request } = tls === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https')
-  const auth = basicLogin()
+  const auth = basicCredentials()
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(answerMsMax)
     const asked = request(
@@ -70,7 +70,7 @@ export async function askApi(address: Address, path: string): Promise<unknown> {
 }
 
 /** Builds the error for an unexpected response. Uses the broker's message if a tidelog broker sent the response. */
-export function refusalIn(address: Address, { status, body }: Answer): CliError {
+export function refusalIn(address: Address, { status, body }: HttpResponse): CliError {
   const { code, message, hint } = isObject(body) ? body : {}
   if (typeof code !== 'string' || typeof message !== 'string') {
     return new CliError(exitCodes.runtime, `the server at ${urlOf(address)} is not tidelog: ${notOffered}`)
@@ -87,8 +87,8 @@ export function refusalIn(address: Address, { status, body }: Answer): CliError 
  * Throws if a guessed HTTP address (the default port) belongs to another broker. The Kafka port that the HTTP API
  * reports must be one of the ports in `--brokers`.
  */
-export async function refuseAnotherBroker(
-  { address, isCertain, isBrokerSilent }: HttpDoor,
+export async function requireSameBroker(
+  { address, isCertain, isBrokerSilent }: HttpEndpoint,
   { brokers }: BrokerFlags,
 ): Promise<void> {
   if (isCertain) return
@@ -131,7 +131,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-export interface HttpDoor {
+export interface HttpEndpoint {
   readonly address: Address
   /** False if the address is a guess that neither the user nor the broker confirmed. */
   readonly isCertain: boolean

@@ -36,7 +36,7 @@ type FetchCallback = (error: Error | null, answer: FetchAnswer) => void
  * A `read_committed` consumer with its own filter. The client library's filter lets aborted records through if a
  * producer aborted twice, or if the marker arrives in a later fetch response.
  */
-export class CommittedConsumer extends Consumer {
+export class ReadCommittedConsumer extends Consumer {
   override fetch(options: FetchOptions, callback: FetchCallback): void
   override fetch(options: FetchOptions): Promise<FetchAnswer>
   override fetch(options: FetchOptions, callback?: FetchCallback): Promise<FetchAnswer> | undefined {

@@ -8,7 +8,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { CliError } from '../terminal/failure.ts'
-import { type Asking, withBroker } from './broker-ask.ts'
+import { type BrokerConnection, withBroker } from './broker-ask.ts'
 
 /**
  * With this many connections, a load balancer that picks among nine nodes at random misses a given node less than 1 %
@@ -43,7 +43,7 @@ export async function isOneAddress(address: Address): Promise<boolean> {
  * another network.
  */
 export async function checkAddresses(address: Address): Promise<void> {
-  const tryAt = <T>(at: Address, task: (broker: Asking) => Promise<T>) =>
+  const tryAt = <T>(at: Address, task: (broker: BrokerConnection) => Promise<T>) =>
     withBroker(at, task, checkMsMax).catch(() => null)
   const metadataAt = () => tryAt(address, broker => broker.ask(apis.metadata, 2, { topics: [] }))
   const first = await metadataAt()
@@ -79,10 +79,10 @@ export async function checkAddresses(address: Address): Promise<void> {
 export async function withWantedNode<T>(
   address: Address,
   isWanted: (nodeId: number) => boolean,
-  task: (broker: Asking) => Promise<T>,
+  task: (broker: BrokerConnection) => Promise<T>,
   waitMsMax?: number,
 ): Promise<T | null> {
-  const attempt = async (broker: Asking) => (isWanted(await nodeIdOf(broker)) ? task(broker) : null)
+  const attempt = async (broker: BrokerConnection) => (isWanted(await nodeIdOf(broker)) ? task(broker) : null)
   for (let connections = 0; connections < connectionsMax; connections++) {
     const result = await withBroker(address, attempt, waitMsMax)
     if (result !== null) return result
@@ -95,4 +95,4 @@ export async function leadersAt(address: Address, topic: string): Promise<readon
   return (await withBroker(address, broker => broker.ask(listNodesApi, 0, { leadersOf: topic }))).leaders
 }
 
-const nodeIdOf = async (broker: Asking) => (await broker.ask(listNodesApi, 0, {})).nodeId
+const nodeIdOf = async (broker: BrokerConnection) => (await broker.ask(listNodesApi, 0, {})).nodeId

@@ -1,7 +1,7 @@
 /** Resolves a position (`beginning`, an offset, `-N`, `@TIME`) to an offset in each partition of a topic. */
 
-import type { Place } from '../terminal/values.ts'
-import type { Cluster, TopicFacts } from './connection.ts'
+import type { OffsetSpec } from '../terminal/values.ts'
+import type { ClusterConnection, TopicFacts } from './connection.ts'
 
 export interface Range {
   readonly start: number
@@ -15,10 +15,10 @@ export type Ranges = ReadonlyMap<number, Range>
  * offset.
  */
 export async function offsetsOf(
-  cluster: Cluster,
+  cluster: ClusterConnection,
   topic: TopicFacts,
   ranges: Ranges,
-  place: Place,
+  place: OffsetSpec,
 ): Promise<ReadonlyMap<number, number>> {
   const byTime =
     place.at === 'time' ? await offsetsByTime(cluster, topic, place.timestampMs) : new Map<number, number>()
@@ -30,13 +30,13 @@ export async function offsetsOf(
   )
 }
 
-async function offsetsByTime(cluster: Cluster, topic: TopicFacts, at: number): Promise<Map<number, number>> {
+async function offsetsByTime(cluster: ClusterConnection, topic: TopicFacts, at: number): Promise<Map<number, number>> {
   const questions = topic.partitions.map(({ partition, leader }) => ({ topic: topic.name, partition, leader, at }))
   const answers = await cluster.offsets(questions)
   return new Map(answers.flatMap(({ partition, offset }) => (offset < 0 ? [] : [[partition, offset] as const])))
 }
 
-function offsetIn({ start, end }: Range, place: Place, byTime: number | undefined): number {
+function offsetIn({ start, end }: Range, place: OffsetSpec, byTime: number | undefined): number {
   switch (place.at) {
     case 'beginning':
       return start

@@ -24,7 +24,7 @@ const passing = new Set([
 ])
 
 /** Whether the error is transient, so that a retry may succeed after a metadata refresh. */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   const name = kafkaErrorName(error)
   if (name !== null) return passing.has(name)
   return everyError(error).some(

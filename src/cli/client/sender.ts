@@ -7,7 +7,7 @@ import type { MessageToProduce } from '@platformatic/kafka'
 import type { Address } from '../../platform/sockets/address.ts'
 import { everyError, kafkaErrorName } from '../terminal/failure.ts'
 import { counted } from '../terminal/output.ts'
-import { type Cluster, clientOptions, produceMsMax } from './connection.ts'
+import { type ClusterConnection, clientOptions, produceMsMax } from './connection.ts'
 import { RetryingProducer, type RetryPolicy } from './retrying-producer.ts'
 
 export const codecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
@@ -35,7 +35,7 @@ interface Account {
   last: number
 }
 
-export class Sender implements AsyncDisposable {
+export class BatchSender implements AsyncDisposable {
   readonly topic: string
   readonly #producer: RetryingProducer
   readonly #acks: SendSettings['acks']
@@ -46,10 +46,15 @@ export class Sender implements AsyncDisposable {
   /** The number of records that were sent but whose outcome is unknown. */
   #unknown = 0
 
-  static async open(cluster: Cluster, topic: string, settings: SendSettings, retries: Retries): Promise<Sender> {
+  static async open(
+    cluster: ClusterConnection,
+    topic: string,
+    settings: SendSettings,
+    retries: Retries,
+  ): Promise<BatchSender> {
     // Bootstrap from every broker of the cluster, so that a new leader is found while the brokers in `--brokers` are
     // down.
-    return new Sender([...cluster.addresses, ...(await cluster.nodes())], topic, settings, retries)
+    return new BatchSender([...cluster.addresses, ...(await cluster.nodes())], topic, settings, retries)
   }
 
   private constructor(brokers: readonly Address[], topic: string, settings: SendSettings, retries: Retries) {

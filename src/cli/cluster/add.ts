@@ -4,9 +4,9 @@ import { show } from '../terminal/output.ts'
 import { askToAdd } from './control-port.ts'
 import { addressOf, nodeTable } from './layout.ts'
 import { joinMsMax } from './members.ts'
-import type { NodeWishes } from './roster.ts'
+import type { NewNodeOptions } from './roster.ts'
 
-export async function addNode(flags: NodeWishes & OutputFlags & { readonly dataDir: string }): Promise<void> {
+export async function addNode(flags: NewNodeOptions & OutputFlags & { readonly dataDir: string }): Promise<void> {
   const { dataDir, output, ...wishes } = flags
   const node = await askToAdd(dataDir, wishes, 2 * joinMsMax)
   await show(output, {

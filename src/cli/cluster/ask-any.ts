@@ -4,13 +4,13 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { type Asking as Broker, withBroker } from '../client/broker-ask.ts'
+import { type BrokerConnection as Broker, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { withWantedNode } from '../client/one-address.ts'
 import { unreachable } from '../client/unreachable.ts'
 import { CliError } from '../terminal/failure.ts'
 
-interface Asking {
+interface RequestTarget {
   readonly brokers: string
   readonly waitMs: number
   /** The request goes to this node only if no other node is known. */
@@ -18,14 +18,14 @@ interface Asking {
 }
 
 /** The broker did not respond. It may still have carried out the request. */
-export class NoResponse extends CliError {
+export class NoResponseError extends CliError {
   constructor() {
     super(exitCodes.runtime, 'the broker did not respond: it is not tidelog, is an older release, or has stopped')
   }
 }
 
-export async function askAny<A extends Api>(
-  { brokers, waitMs, avoid }: Asking,
+export async function sendToAnyBroker<A extends Api>(
+  { brokers, waitMs, avoid }: RequestTarget,
   api: A,
   body: Draft<A['request']>,
 ): Promise<Body<A['response']>> {
@@ -55,5 +55,5 @@ export async function askAny<A extends Api>(
 }
 
 function noResponse(): never {
-  throw new NoResponse()
+  throw new NoResponseError()
 }

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { LocalNode } from './layout.ts'
-import type { NodeWishes } from './roster.ts'
+import type { NewNodeOptions } from './roster.ts'
 
 export interface AddedNode extends LocalNode {
   readonly pid: number
@@ -30,12 +30,12 @@ const pathIn = (dataDir: string) => join(dataDir, '.control')
 
 export async function openControlPort(
   dataDir: string,
-  add: (wishes: NodeWishes) => Promise<AddedNode>,
+  add: (wishes: NewNodeOptions) => Promise<AddedNode>,
 ): Promise<ControlPort> {
   const token = randomUUID()
   const server = createServer(async socket => {
     socket.unref()
-    const request = (await readLine(socket)) as { readonly token?: unknown; readonly wishes?: NodeWishes } | null
+    const request = (await readLine(socket)) as { readonly token?: unknown; readonly wishes?: NewNodeOptions } | null
     if (request?.token !== token) return void socket.destroy()
     const response = await add(request.wishes ?? {}).then(
       (node): Response => ({ node }),
@@ -61,7 +61,7 @@ export async function openControlPort(
   }
 }
 
-export async function askToAdd(dataDir: string, wishes: NodeWishes, waitMs: number): Promise<AddedNode> {
+export async function askToAdd(dataDir: string, wishes: NewNodeOptions, waitMs: number): Promise<AddedNode> {
   const socket = await connectTo(dataDir, wishes)
   socket.setTimeout(waitMs, () => socket.destroy())
   const response = (await readLine(socket)) as Response | null
@@ -72,7 +72,7 @@ export async function askToAdd(dataDir: string, wishes: NodeWishes, waitMs: numb
   throw new CliError(response.exitCode, response.message)
 }
 
-async function connectTo(dataDir: string, wishes: NodeWishes): Promise<Socket> {
+async function connectTo(dataDir: string, wishes: NewNodeOptions): Promise<Socket> {
   try {
     const { port, token } = JSON.parse(readFileSync(pathIn(dataDir), 'utf8'))
     const socket = connect({ host, port })

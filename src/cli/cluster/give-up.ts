@@ -8,7 +8,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, printable, show, tableOf } from '../terminal/output.ts'
-import { askAny } from './ask-any.ts'
+import { sendToAnyBroker } from './ask-any.ts'
 
 interface Flags extends BrokerFlags, OutputFlags {
   readonly topic?: string
@@ -28,11 +28,15 @@ const exitCodeOf: Readonly<Record<string, number>> = {
 export async function giveUp(flags: Flags): Promise<void> {
   const { topic, partition = -1, acceptDataLoss: acceptsLoss = false } = flags
   if (partition >= 0 && topic === undefined) throw new CliError(exitCodes.usage, '--partition needs --topic')
-  const { errorCode, errorMessage, ranges } = await askAny({ brokers: flags.brokers, waitMs: answerMsMax }, giveUpApi, {
-    topic: topic ?? null,
-    partition,
-    acceptsLoss,
-  })
+  const { errorCode, errorMessage, ranges } = await sendToAnyBroker(
+    { brokers: flags.brokers, waitMs: answerMsMax },
+    giveUpApi,
+    {
+      topic: topic ?? null,
+      partition,
+      acceptsLoss,
+    },
+  )
   const error = kafkaErrorName(errorCode)
   const rows = ranges.map(({ isGivenUp, isCorrupt, end, ...range }) => ({
     ...range,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { directoryProblem, type LayoutOptions, layOut, startWords } from './layout.ts'
+import { directoryProblem, type LayoutOptions, layOut, startArgs } from './layout.ts'
 
 const options: LayoutOptions = {
   nodes: 3,
@@ -26,7 +26,7 @@ it('ports that would meet, or do not exist, are refused by the options that they
 it('a node is started with the whole list of nodes, and with what all are given', () => {
   const nodes = layOut({ ...options, nodes: 2 })
   assert.equal(
-    startWords(nodes[1]!, nodes, ['--set', 'num.partitions=6']).join(' '),
+    startArgs(nodes[1]!, nodes, ['--set', 'num.partitions=6']).join(' '),
     'start --node-id 2 --peers 1@localhost:9392,2@localhost:9393 --data-dir data/node-2 --host localhost --port 9093 ' +
       '--text-port 9193 --http-port 9293 --set num.partitions=6',
   )

@@ -28,8 +28,8 @@ export interface LocalNode {
 
 /** The option that gives each kind of port. */
 export const portOptions = { kafka: 'base-port', text: 'text-port', http: 'http-port', peer: 'peer-port' } as const
-export type Door = keyof typeof portOptions
-const doors = Object.keys(portOptions) as Door[]
+export type PortKind = keyof typeof portOptions
+const doors = Object.keys(portOptions) as PortKind[]
 
 const portMax = 65_535
 
@@ -57,7 +57,7 @@ export function layOut(options: LayoutOptions): readonly LocalNode[] {
 export const folderOf = (nodeId: number) => `node-${nodeId}`
 
 function refuseImpossible(nodes: readonly LocalNode[]): void {
-  const takenBy = new Map<number, Door>()
+  const takenBy = new Map<number, PortKind>()
   for (const node of nodes) {
     for (const door of doors) {
       const port = node[door]
@@ -81,13 +81,13 @@ function refuseImpossible(nodes: readonly LocalNode[]): void {
 }
 
 /** The command-line arguments for one of the nodes that found the cluster. */
-export function startWords(node: LocalNode, founders: readonly LocalNode[], more: readonly string[]): string[] {
+export function startArgs(node: LocalNode, founders: readonly LocalNode[], more: readonly string[]): string[] {
   const peers = founders.map(each => `${each.nodeId}@localhost:${each.peer}`).join(',')
   return [...wordsOf(node, { peers }), ...more]
 }
 
 /** The command-line arguments for a node that was added to the cluster later. */
-export function joinWords(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
+export function joinArgs(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
   const others = all.filter(({ nodeId }) => nodeId !== node.nodeId)
   // The last remaining node has no peer to contact, so it names itself: only `--join` gives it an inter-node port
   // without a secret.

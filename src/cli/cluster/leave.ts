@@ -7,7 +7,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, printable, show } from '../terminal/output.ts'
-import { askAny, NoResponse } from './ask-any.ts'
+import { NoResponseError, sendToAnyBroker } from './ask-any.ts'
 
 type Flags = BrokerFlags & OutputFlags
 type Status = Awaited<ReturnType<typeof ask>>
@@ -71,13 +71,13 @@ async function follow(flags: Flags, begun: Status, waitMs: number): Promise<Stat
 }
 
 const mayPass = (error: unknown) =>
-  error instanceof NoResponse ||
+  error instanceof NoResponseError ||
   (error instanceof CliError && (error.exitCode === exitCodes.unreachable || error.exitCode === exitCodes.unhealthy))
 
 async function ask({ brokers }: Flags, nodeId: number, action: DepartureRequest['action'], acceptsDataLoss = false) {
   // Send a removal to another node, because the removed node stops before it can respond.
   const asking = { brokers, waitMs: responseMsMax, ...(action.startsWith('remove') ? { avoid: nodeId } : {}) }
-  const { errorCode, errorMessage, ...status } = await askAny(asking, changeNodeApi, {
+  const { errorCode, errorMessage, ...status } = await sendToAnyBroker(asking, changeNodeApi, {
     nodeId,
     action,
     acceptsDataLoss,

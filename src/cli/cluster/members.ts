@@ -8,12 +8,12 @@ import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { AddedNode } from './control-port.ts'
-import { joinWords, type LayoutOptions, type LocalNode, layOut, startWords } from './layout.ts'
+import { joinArgs, type LayoutOptions, type LocalNode, layOut, startArgs } from './layout.ts'
 import { checkPorts } from './ports.ts'
 import type { AddProcess, ProcessCommand } from './processes.ts'
-import { highestIdOf, membersOf, type NodeWishes, nodesMax, type Roster, saveRoster } from './roster.ts'
+import { highestIdOf, membersOf, type NewNodeOptions, nodesMax, type Roster, saveRoster } from './roster.ts'
 
-export interface MembersOptions {
+export interface LocalClusterMembersOptions {
   readonly layout: LayoutOptions
   readonly program: ProcessCommand
   /** Extra flags for every node. */
@@ -33,8 +33,8 @@ const askMsMax = 5_000
  */
 const removalText = /the cluster continued without this data directory|was removed from the cluster and stops/
 
-export class Members {
-  readonly #options: MembersOptions
+export class LocalClusterMembers {
+  readonly #options: LocalClusterMembersOptions
   #roster: Roster
   /** For each node, its last output line that is either a fatal log entry or not a log entry at all. */
   readonly #lastWords = new Map<number, string>()
@@ -47,7 +47,7 @@ export class Members {
   /** Serializes additions, so that node ids are chosen one at a time. */
   #turn: Promise<unknown> = Promise.resolve()
 
-  constructor(options: MembersOptions, roster: Roster) {
+  constructor(options: LocalClusterMembersOptions, roster: Roster) {
     this.#options = options
     this.#roster = roster
   }
@@ -76,12 +76,12 @@ export class Members {
       ...(rack === undefined ? [] : [`--rack=${rack}`]),
       ...(added?.roles === undefined ? [] : [`--roles=${added.roles}`]),
     ]
-    if (added !== undefined) return [...program, ...joinWords(node, this.nodes, more)]
-    return [...program, ...startWords(node, layOut({ ...layout, nodes: this.#roster.founders }), more)]
+    if (added !== undefined) return [...program, ...joinArgs(node, this.nodes, more)]
+    return [...program, ...startArgs(node, layOut({ ...layout, nodes: this.#roster.founders }), more)]
   }
 
   /** Adds a node. Resolves when the node serves clients. */
-  async add(wishes: NodeWishes, addProcess: AddProcess): Promise<AddedNode> {
+  async add(wishes: NewNodeOptions, addProcess: AddProcess): Promise<AddedNode> {
     const enrolled = this.#turn.then(() => this.#enroll(wishes))
     this.#turn = enrolled.catch(() => undefined)
     const node = await enrolled
@@ -132,7 +132,7 @@ export class Members {
     return 'it could not join the cluster'
   }
 
-  async #enroll({ rack, roles }: NodeWishes): Promise<LocalNode> {
+  async #enroll({ rack, roles }: NewNodeOptions): Promise<LocalNode> {
     if (this.nodes.length >= nodesMax)
       throw new CliError(exitCodes.usage, `a cluster on one machine has ${nodesMax} nodes at most`)
     let nodeId = highestIdOf(this.#roster) + 1
@@ -150,10 +150,10 @@ export class Members {
    * replaced. Also returns false if the cluster does not respond.
    */
   async #isKnown(nodeId: number): Promise<boolean> {
-    const { askAny } = await import('./ask-any.ts')
+    const { sendToAnyBroker } = await import('./ask-any.ts')
     const asking = { brokers: this.nodes.map(({ kafka }) => `localhost:${kafka}`).join(','), waitMs: askMsMax }
     const request = { nodeId, action: 'describe', acceptsDataLoss: false }
-    const response = await askAny(asking, changeNodeApi, request).catch(() => null)
+    const response = await sendToAnyBroker(asking, changeNodeApi, request).catch(() => null)
     return response !== null && kafkaErrorName(response.errorCode) === 'NONE'
   }
 

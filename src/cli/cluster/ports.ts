@@ -2,14 +2,14 @@
  * Checks that the ports of processes about to start are free, so that a conflict is reported before any process starts.
  */
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { bind, isTaken, type WantedPort } from '../../platform/sockets/bind.ts'
-import { type Door, type LocalNode, portOptions } from './layout.ts'
+import { bind, isAddressInUse, type WantedPort } from '../../platform/sockets/bind.ts'
+import { type LocalNode, type PortKind, portOptions } from './layout.ts'
 
 /** Throws unless every port is free. The error names the option that the port comes from. */
 export async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
   for (const node of nodes) {
     for (const [door, portOption] of Object.entries(portOptions)) {
-      const port = node[door as Door]
+      const port = node[door as PortKind]
       if (port !== null) await tryPort({ host: 'localhost', port, portOption })
     }
   }
@@ -30,7 +30,7 @@ export async function firstFreePort(wanted: WantedPort, taken: ReadonlySet<numbe
     try {
       return await tryPort({ ...wanted, port })
     } catch (error) {
-      if (!isTaken(error) || port - wanted.port > attemptsMax) throw error
+      if (!isAddressInUse(error) || port - wanted.port > attemptsMax) throw error
     }
   }
 }

@@ -10,7 +10,7 @@ import { CliError } from '../terminal/failure.ts'
 /** More nodes would help neither a Raft group nor a laptop. */
 export const nodesMax = 9
 
-export interface NodeWishes {
+export interface NewNodeOptions {
   readonly rack?: string
   /** In the syntax of `tidelog start --roles`. */
   readonly roles?: string
@@ -19,7 +19,7 @@ export interface NodeWishes {
 export interface Roster {
   /** The number of founding nodes. Their ids count up from 1. */
   readonly founders: number
-  readonly added: readonly (NodeWishes & { readonly nodeId: number })[]
+  readonly added: readonly (NewNodeOptions & { readonly nodeId: number })[]
   readonly removed: readonly number[]
 }
 

@@ -3,10 +3,10 @@ import { bytesText } from '../../base/bytes-text.ts'
 import { exitCodes } from '../../base/errors.ts'
 import type { Survival, Tolerance } from '../../engine/health/survival.ts'
 import type { Address } from '../../platform/sockets/address.ts'
-import { askUntil } from '../client/ask-until.ts'
+import { pollUntil } from '../client/ask-until.ts'
 import { parseBrokers } from '../client/brokers.ts'
-import { findHttpDoor } from '../client/http-address.ts'
-import { askApi, isObject, refuseAnotherBroker } from '../client/http-api.ts'
+import { findHttpEndpoint } from '../client/http-address.ts'
+import { askApi, isObject, requireSameBroker } from '../client/http-api.ts'
 import { checkAddresses } from '../client/one-address.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
@@ -80,7 +80,7 @@ export function clusterText(cluster: ClusterFacts): string {
 
 export async function showClusterHealth(flags: Flags & { readonly wait?: number }): Promise<void> {
   if (flags.http === undefined) await checkAddresses(parseBrokers(flags.brokers)[0] as Address)
-  const cluster = await askUntil(
+  const cluster = await pollUntil(
     flags.wait ?? 0,
     () => askCluster(flags),
     ({ status }) => status === 'healthy',
@@ -102,8 +102,8 @@ export async function showClusterHealth(flags: Flags & { readonly wait?: number 
 }
 
 export async function askCluster(flags: BrokerFlags & HttpFlags): Promise<ClusterFacts> {
-  const door = await findHttpDoor(flags)
-  await refuseAnotherBroker(door, flags)
+  const door = await findHttpEndpoint(flags)
+  await requireSameBroker(door, flags)
   const answer = await askApi(door.address, '/api/v1/cluster')
   if (isCluster(answer)) return answer
   throw new CliError(exitCodes.runtime, 'the broker’s description of its cluster has an unsupported version')

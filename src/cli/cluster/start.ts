@@ -15,7 +15,7 @@ import { note, paint, write } from '../terminal/output.ts'
 import { onStopSignals } from '../terminal/stop-signal.ts'
 import { openControlPort } from './control-port.ts'
 import { addressOf, directoryProblem, folderOf, type LayoutOptions, layOut, nodeTable } from './layout.ts'
-import { Members } from './members.ts'
+import { LocalClusterMembers } from './members.ts'
 import { checkPorts } from './ports.ts'
 import { type AddProcess, ownProgram, type ProcessesOptions, runProcesses } from './processes.ts'
 import { deleteRoster, foundingRoster, highestIdOf, loadRoster, membersOf, type Roster } from './roster.ts'
@@ -65,7 +65,7 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
     flags.logLevel,
   ]
   const racks = flags.rack?.flat() ?? []
-  const members = new Members({ layout, program, flags: more, racks, oneAddress }, roster)
+  const members = new LocalClusterMembers({ layout, program, flags: more, racks, oneAddress }, roster)
   if (balancer !== null)
     balancer.targets = () => members.balanced.map(({ kafka }) => ({ host: 'localhost', port: kafka }))
   let addProcess: AddProcess = () => null

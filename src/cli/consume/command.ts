@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander'
 import { brokersOption, verb } from '../terminal/options.ts'
 import { outputFormats } from '../terminal/output.ts'
-import { parsePartitions, parsePlace, wholeNumber } from '../terminal/values.ts'
+import { parseOffsetSpec, parsePartitions, wholeNumber } from '../terminal/values.ts'
 
 const help = `
 Tokens of --format: %t topic, %p partition, %o offset, %k key, %s value, %h headers, %T timestamp (ms), %K and %S
@@ -16,7 +16,7 @@ export function define(program: Command): void {
     .option(
       '-o, --offset <PLACE>',
       'where to start (default: beginning; with --group: the committed offsets)',
-      parsePlace,
+      parseOffsetSpec,
     )
     .option('-p, --partition <LIST>', 'only these partitions: 0 or 0,2 or 0-3', parsePartitions)
     .option('-n, --count <N>', 'stop after this many records', wholeNumber(1))

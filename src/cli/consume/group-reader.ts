@@ -10,15 +10,15 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Consumer, type GroupPartitionsAssigner, type Message, type MessagesStream } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
-import { type Cluster, offsetAt, type TopicFacts } from '../client/connection.ts'
+import { type ClusterConnection, offsetAt, type TopicFacts } from '../client/connection.ts'
 import '../client/decoders.ts'
-import { CommittedConsumer, isolationOf } from '../client/isolation.ts'
-import { isPassing, retriesMax, retryMs } from '../client/retry.ts'
+import { isolationOf, ReadCommittedConsumer } from '../client/isolation.ts'
+import { isTransient, retriesMax, retryMs } from '../client/retry.ts'
 import { findGroup } from '../group/describe.ts'
 import { attempt, CliError, kafkaErrorName, OutputClosed } from '../terminal/failure.ts'
 import type { ConsumedRecord, Printer } from './format.ts'
 
-export interface MemberOptions {
+export interface GroupConsumerOptions {
   readonly group: string
   readonly fallback: 'earliest' | 'latest'
   readonly follow: boolean
@@ -45,7 +45,11 @@ interface Printed {
  * The client library gives up when a broker dies. The command then rejoins the group and resumes after the records it
  * has printed.
  */
-export async function readAsMember(cluster: Cluster, topic: TopicFacts, options: MemberOptions): Promise<void> {
+export async function readAsMember(
+  cluster: ClusterConnection,
+  topic: TopicFacts,
+  options: GroupConsumerOptions,
+): Promise<void> {
   const printed: Printed = { next: new Map(), records: 0 }
   for (let failures = 0; ; ) {
     const { records } = printed
@@ -54,21 +58,26 @@ export async function readAsMember(cluster: Cluster, topic: TopicFacts, options:
     } catch (error) {
       if (kafkaErrorName(error) === 'INCONSISTENT_GROUP_PROTOCOL') await refuseOtherKind(cluster, options.group)
       failures = printed.records > records ? 1 : failures + 1
-      if (!isPassing(error) || failures > retriesMax(options) || options.signal.aborted) throw error
+      if (!isTransient(error) || failures > retriesMax(options) || options.signal.aborted) throw error
       await sleep(retryMs)
     }
   }
 }
 
-async function refuseOtherKind(cluster: Cluster, id: string): Promise<void> {
+async function refuseOtherKind(cluster: ClusterConnection, id: string): Promise<void> {
   const type = (await findGroup(cluster, id).catch(() => null))?.type
   if (type !== 'share' && type !== 'streams') return
   const owner = type === 'share' ? 'a queue (a share group)' : 'a streams group'
   throw new CliError(exitCodes.runtime, `the name ${id} belongs to ${owner}; give --group another name`)
 }
 
-async function readOnce(cluster: Cluster, topic: TopicFacts, options: MemberOptions, printed: Printed): Promise<void> {
-  const consumer = new (options.isCommitted ? CommittedConsumer : Consumer)({
+async function readOnce(
+  cluster: ClusterConnection,
+  topic: TopicFacts,
+  options: GroupConsumerOptions,
+  printed: Printed,
+): Promise<void> {
+  const consumer = new (options.isCommitted ? ReadCommittedConsumer : Consumer)({
     ...cluster.clientOptions,
     groupId: options.group,
     autocommit: false,
@@ -77,7 +86,7 @@ async function readOnce(cluster: Cluster, topic: TopicFacts, options: MemberOpti
     protocols: [{ name: 'range', version: 1 }],
     partitionAssigner: rangeAssigner,
   })
-  const member = new Member(cluster, topic, consumer, options, printed)
+  const member = new GroupConsumer(cluster, topic, consumer, options, printed)
   try {
     await member.run()
   } finally {
@@ -85,11 +94,11 @@ async function readOnce(cluster: Cluster, topic: TopicFacts, options: MemberOpti
   }
 }
 
-class Member {
-  readonly #cluster: Cluster
+class GroupConsumer {
+  readonly #cluster: ClusterConnection
   readonly #topic: TopicFacts
   readonly #consumer: Consumer
-  readonly #options: MemberOptions
+  readonly #options: GroupConsumerOptions
   readonly #before: Printed
   #stream: Stream | null = null
   readonly #pending: ConsumedRecord[] = []
@@ -114,7 +123,13 @@ class Member {
   /** The end offsets of the assigned partitions at the time of assignment. Null until they have been looked up. */
   #ends: ReadonlyMap<number, number> | null = null
 
-  constructor(cluster: Cluster, topic: TopicFacts, consumer: Consumer, options: MemberOptions, before: Printed) {
+  constructor(
+    cluster: ClusterConnection,
+    topic: TopicFacts,
+    consumer: Consumer,
+    options: GroupConsumerOptions,
+    before: Printed,
+  ) {
     this.#cluster = cluster
     this.#topic = topic
     this.#consumer = consumer

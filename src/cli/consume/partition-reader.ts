@@ -6,18 +6,18 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { fetchV17, KafkaRecord, RecordsBatch } from '@platformatic/kafka'
 import { onAbort } from '../../base/on-abort.ts'
-import type { Cluster, TopicFacts } from '../client/connection.ts'
+import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import '../client/decoders.ts'
 import { controlBit, hideAborted, isolationOf } from '../client/isolation.ts'
 import { offsetsOf } from '../client/places.ts'
-import { isPassing, retriesMax, retryMs } from '../client/retry.ts'
+import { isTransient, retriesMax, retryMs } from '../client/retry.ts'
 import { kafkaErrorName } from '../terminal/failure.ts'
 import { note } from '../terminal/output.ts'
-import type { Place } from '../terminal/values.ts'
+import type { OffsetSpec } from '../terminal/values.ts'
 import type { ConsumedRecord, Printer } from './format.ts'
 
 export interface ReadOptions {
-  readonly from: Place
+  readonly from: OffsetSpec
   readonly follow: boolean
   /** Whether to use the isolation level `read_committed`, which reads only up to the first open transaction. */
   readonly isCommitted?: boolean
@@ -37,7 +37,11 @@ const waitMs = 500
 const partitionBytesMax = 1 << 20
 const answerBytesMax = 8 << 20
 
-export async function readPartitions(cluster: Cluster, topic: TopicFacts, options: ReadOptions): Promise<void> {
+export async function readPartitions(
+  cluster: ClusterConnection,
+  topic: TopicFacts,
+  options: ReadOptions,
+): Promise<void> {
   const ranges = await cluster.ranges(topic, options.isCommitted)
   const starts = await offsetsOf(cluster, topic, ranges, options.from)
   const positions: Position[] = topic.partitions.map(({ partition, leader }) => ({
@@ -51,7 +55,7 @@ export async function readPartitions(cluster: Cluster, topic: TopicFacts, option
 }
 
 class PartitionReader {
-  readonly #cluster: Cluster
+  readonly #cluster: ClusterConnection
   readonly #topic: TopicFacts
   readonly #positions: readonly Position[]
   readonly #options: ReadOptions
@@ -60,7 +64,7 @@ class PartitionReader {
   #printing: Promise<boolean> = Promise.resolve(true)
   #isOver = false
 
-  constructor(cluster: Cluster, topic: TopicFacts, positions: readonly Position[], options: ReadOptions) {
+  constructor(cluster: ClusterConnection, topic: TopicFacts, positions: readonly Position[], options: ReadOptions) {
     this.#cluster = cluster
     this.#topic = topic
     this.#positions = positions
@@ -79,7 +83,7 @@ class PartitionReader {
         failures = 0
       } catch (error) {
         if (kafkaErrorName(error) === 'OFFSET_OUT_OF_RANGE' && (await this.#stepOverDeleted())) continue
-        if (!isPassing(error) || ++failures > retriesMax(this.#options)) throw error
+        if (!isTransient(error) || ++failures > retriesMax(this.#options)) throw error
         await sleep(retryMs)
         // Refresh the leaders. If no broker responds, keep the known ones.
         await this.#unlessAborted(this.#findLeaders().catch(() => undefined))

@@ -9,12 +9,12 @@ import { attempt, CliError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { type OutputFormat, printable, timeText, write, yamlOf } from '../terminal/output.ts'
-import type { Place } from '../terminal/values.ts'
+import type { OffsetSpec } from '../terminal/values.ts'
 import { chosen } from '../topic/change.ts'
 import { type ConsumedRecord, compileFormat, type Printer, recordJson } from './format.ts'
 
 interface ConsumeFlags extends BrokerFlags {
-  readonly offset?: Place
+  readonly offset?: OffsetSpec
   readonly partition?: readonly number[]
   readonly count?: number
   readonly follow?: boolean

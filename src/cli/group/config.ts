@@ -2,7 +2,7 @@
 import { ConfigResourceTypes, ConfigSources, IncrementalAlterConfigOperationTypes } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { nearestName } from '../../config/nearest-name.ts'
-import { type Cluster, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, paint, show, tableOf } from '../terminal/output.ts'
@@ -48,7 +48,7 @@ function refuseUnknown(name: string, known: readonly ShownConfig[]): void {
   throw new CliError(exitCodes.runtime, `there is no group config '${name}'; ${hint}`)
 }
 
-async function configsOf(cluster: Cluster, id: string): Promise<ShownConfig[]> {
+async function configsOf(cluster: ClusterConnection, id: string): Promise<ShownConfig[]> {
   const [described] = await cluster.admin.describeConfigs({
     resources: [{ resourceType: ConfigResourceTypes.GROUP, resourceName: id, configurationKeys: null }],
   })

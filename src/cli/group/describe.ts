@@ -8,7 +8,7 @@ import {
 import { exitCodes } from '../../base/errors.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Address } from '../../platform/sockets/address.ts'
-import type { Cluster } from '../client/connection.ts'
+import type { ClusterConnection } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
 import { decodeAssignment } from './assignment.ts'
 import { type Membership, shareMembership, streamsMembership } from './members.ts'
@@ -31,7 +31,10 @@ export interface Committed {
   readonly lag?: number | null
 }
 
-export async function coordinatorOf(cluster: Cluster, id: string): Promise<Address & { readonly nodeId: number }> {
+export async function coordinatorOf(
+  cluster: ClusterConnection,
+  id: string,
+): Promise<Address & { readonly nodeId: number }> {
   const [found] = await attempt(`find group ${id}`, () =>
     cluster.admin.findCoordinator({ keyType: FindCoordinatorKeyTypes.GROUP, keys: [id] }),
   )
@@ -40,7 +43,7 @@ export async function coordinatorOf(cluster: Cluster, id: string): Promise<Addre
 }
 
 /** Returns null if the group does not exist. */
-export async function findGroup(cluster: Cluster, id: string): Promise<GroupFacts | null> {
+export async function findGroup(cluster: ClusterConnection, id: string): Promise<GroupFacts | null> {
   const coordinator = await coordinatorOf(cluster, id)
   try {
     const answer = await cluster.call<describeGroupsV5.DescribeGroupsResponse>(
@@ -59,7 +62,7 @@ export async function findGroup(cluster: Cluster, id: string): Promise<GroupFact
 }
 
 /** Lists the groups of every type, by id. Without `types` the client library lists only classic groups. */
-export function allGroups(cluster: Cluster) {
+export function allGroups(cluster: ClusterConnection) {
   return attempt('list groups', () => cluster.admin.listGroups({ types: [] }))
 }
 
@@ -67,13 +70,13 @@ export function allGroups(cluster: Cluster) {
  * Like `allGroups`, but detects an incomplete list. No node reports the groups of a leaderless `__consumer_offsets`
  * partition. In that case `missing` is the error with which the command should end.
  */
-export async function knownGroups(cluster: Cluster) {
+export async function knownGroups(cluster: ClusterConnection) {
   const before = await missingGroups(cluster)
   const groups = [...(await allGroups(cluster)).values()]
   return { groups, missing: before ?? (await missingGroups(cluster)) }
 }
 
-async function missingGroups(cluster: Cluster): Promise<CliError | null> {
+async function missingGroups(cluster: ClusterConnection): Promise<CliError | null> {
   const [[topic], up] = await attempt('list groups', () =>
     Promise.all([cluster.topics([offsetsTopicName]), cluster.nodeIds()]),
   )
@@ -87,7 +90,7 @@ async function missingGroups(cluster: Cluster): Promise<CliError | null> {
 }
 
 /** Describes a group. If it does not exist, throws an error that suggests the most similar group id. */
-export async function requireGroup(cluster: Cluster, id: string): Promise<GroupFacts> {
+export async function requireGroup(cluster: ClusterConnection, id: string): Promise<GroupFacts> {
   const group = await findGroup(cluster, id)
   if (group !== null) return group
   const { nearestName } = await import('../../config/nearest-name.ts')
@@ -97,7 +100,7 @@ export async function requireGroup(cluster: Cluster, id: string): Promise<GroupF
 }
 
 /** Describes a share group. Throws if it does not exist or has another type. */
-export async function requireQueue(cluster: Cluster, id: string): Promise<GroupFacts> {
+export async function requireQueue(cluster: ClusterConnection, id: string): Promise<GroupFacts> {
   const group = await findGroup(cluster, id)
   if (group !== null) return asQueue(group)
   const { nearestName } = await import('../../config/nearest-name.ts')
@@ -123,7 +126,7 @@ export function asQueue(group: GroupFacts): GroupFacts {
  * request.
  */
 async function groupOfAnotherKind(
-  cluster: Cluster,
+  cluster: ClusterConnection,
   id: string,
   node: Address & { readonly nodeId: number },
 ): Promise<GroupFacts | null> {
@@ -151,7 +154,10 @@ async function groupOfAnotherKind(
 /**
  * Returns the group's committed offsets, sorted by topic and partition. For a share group, returns its start offsets.
  */
-export async function committedOf(cluster: Cluster, { id, type, coordinator }: GroupFacts): Promise<Committed[]> {
+export async function committedOf(
+  cluster: ClusterConnection,
+  { id, type, coordinator }: GroupFacts,
+): Promise<Committed[]> {
   if (type === 'share')
     return (await startOffsetsOf(coordinator, id)).map(one => ({ ...one, metadata: '' })).sort(inOrder)
   const groups = await attempt(`read the offsets of group ${id}`, () =>

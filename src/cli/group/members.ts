@@ -1,7 +1,7 @@
 /** The members of share groups and streams groups. The client library has no codecs for these requests. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { askOwn, requireSuccess } from '../client/ask-own.ts'
+import { requireSuccess, sendDirectRequest } from '../client/ask-own.ts'
 import type { Assignment } from './assignment.ts'
 
 export interface MemberFacts {
@@ -23,7 +23,11 @@ export interface Membership {
 
 export async function shareMembership(coordinator: Address, id: string): Promise<Membership> {
   const doing = `describe group ${id}`
-  const { groups } = await askOwn([coordinator], { doing, api: apis.shareGroupDescribe, body: { groupIds: [id] } })
+  const { groups } = await sendDirectRequest([coordinator], {
+    doing,
+    api: apis.shareGroupDescribe,
+    body: { groupIds: [id] },
+  })
   requireSuccess(doing, groups)
   const { groupState, assignorName, members } = groups[0]!
   return {
@@ -43,7 +47,7 @@ export async function shareMembership(coordinator: Address, id: string): Promise
 export async function streamsMembership(coordinator: Address, id: string): Promise<Membership> {
   const doing = `describe group ${id}`
   const api = apis.streamsGroupDescribe
-  const { groups } = await askOwn([coordinator], { doing, api, body: { groupIds: [id] } })
+  const { groups } = await sendDirectRequest([coordinator], { doing, api, body: { groupIds: [id] } })
   requireSuccess(doing, groups)
   const { groupState, topology, members } = groups[0]!
   const inputs = new Map(

@@ -3,7 +3,7 @@
  * offsets are computed once, so the offsets that are shown are the ones that are committed.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import { clamped, offsetsOf, type Ranges } from '../client/places.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -108,7 +108,7 @@ function targetOf(flags: SeekFlags): Target {
 }
 
 async function movesOf(
-  cluster: Cluster,
+  cluster: ClusterConnection,
   { committed, isShare }: { readonly committed: readonly Committed[]; readonly isShare: boolean },
   target: Target,
   { topic: asked }: SeekFlags,
@@ -124,7 +124,7 @@ async function movesOf(
 
 /** The partitions that still exist and for which the group has committed an offset. */
 async function committedTopics(
-  cluster: Cluster,
+  cluster: ClusterConnection,
   committed: readonly { readonly topic: string; readonly partition: number }[],
 ): Promise<TopicFacts[]> {
   const byTopic = Map.groupBy(committed, ({ topic }) => topic)
@@ -136,7 +136,7 @@ async function committedTopics(
 }
 
 /** Resolves the `--topic` values, each `TOPIC` or `TOPIC:PARTITIONS`. */
-async function askedTopics(cluster: Cluster, asked: readonly string[]): Promise<TopicFacts[]> {
+async function askedTopics(cluster: ClusterConnection, asked: readonly string[]): Promise<TopicFacts[]> {
   return await Promise.all(
     asked.map(async text => {
       const [name = '', list] = text.split(':')
@@ -154,7 +154,7 @@ function partitionsOf(text: string, list: string): readonly number[] {
 }
 
 async function movesIn(
-  cluster: Cluster,
+  cluster: ClusterConnection,
   topic: TopicFacts,
   target: Target,
   positions: ReadonlyMap<string, number>,
@@ -176,7 +176,7 @@ function shifted(offset: number | null, by: number, ranges: Ranges, partition: n
   return offset === null ? null : clamped(offset + by, ranges.get(partition)!)
 }
 
-async function commit(cluster: Cluster, id: string, moves: readonly Move[]): Promise<void> {
+async function commit(cluster: ClusterConnection, id: string, moves: readonly Move[]): Promise<void> {
   const topics = [...Map.groupBy(moves, ({ topic }) => topic)].map(([name, ofTopic]) => ({
     name,
     partitionOffsets: ofTopic.map(({ partition, newOffset }) => ({ partition, offset: BigInt(newOffset) })),

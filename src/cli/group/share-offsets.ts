@@ -1,7 +1,7 @@
 /** The start offsets of a share group, which take the place of committed offsets. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { askOwn, requireSuccess } from '../client/ask-own.ts'
+import { requireSuccess, sendDirectRequest } from '../client/ask-own.ts'
 
 export interface StartOffset {
   readonly topic: string
@@ -15,7 +15,7 @@ export interface StartOffset {
 export async function startOffsetsOf(coordinator: Address, groupId: string): Promise<StartOffset[]> {
   const doing = `read the offsets of group ${groupId}`
   const body = { groups: [{ groupId, topics: null }] }
-  const { groups } = await askOwn([coordinator], { doing, api: apis.describeShareGroupOffsets, body })
+  const { groups } = await sendDirectRequest([coordinator], { doing, api: apis.describeShareGroupOffsets, body })
   const topics = groups.flatMap(group => group.topics)
   requireSuccess(doing, [...groups, ...topics.flatMap(({ partitions }) => partitions)])
   return topics.flatMap(({ topicName: topic, partitions }) =>
@@ -40,7 +40,11 @@ export async function resetStartOffsets(
     topicName,
     partitions: ofTopic.map(({ partition, newOffset }) => ({ partitionIndex: partition, startOffset: newOffset })),
   }))
-  const response = await askOwn([coordinator], { doing, api: apis.alterShareGroupOffsets, body: { groupId, topics } })
+  const response = await sendDirectRequest([coordinator], {
+    doing,
+    api: apis.alterShareGroupOffsets,
+    body: { groupId, topics },
+  })
   requireSuccess(doing, [response])
   for (const { topicName, partitions } of response.responses) requireSuccess(`${doing} on ${topicName}`, partitions)
 }

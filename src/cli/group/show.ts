@@ -1,5 +1,5 @@
 /** `group ls` and `group info`: list and describe groups. */
-import { type Cluster, offsetAt, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, offsetAt, withCluster } from '../client/connection.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
@@ -67,7 +67,7 @@ export async function describeGroup(id: string, flags: BrokerFlags & OutputFlags
   })
 }
 
-async function offsetsWithLag(cluster: Cluster, group: GroupFacts): Promise<ShownOffset[]> {
+async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts): Promise<ShownOffset[]> {
   const committed = await committedOf(cluster, group)
   const topics = await cluster.topics([...new Set(committed.map(({ topic }) => topic))])
   const leaders = new Map(

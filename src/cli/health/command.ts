@@ -12,5 +12,5 @@ export function define(program: Command): void {
     .addOption(outputOption())
     .addOption(httpOption())
     .option('--wait <DURATION>', 'wait up to this long for the broker to be ready: 30s', parseDuration)
-    .action(async flags => (await import('./run.ts')).askHealth(flags))
+    .action(async flags => (await import('./run.ts')).checkHealth(flags))
 }

@@ -2,9 +2,9 @@
 import { exitCodes } from '../../base/errors.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { anyAudience } from '../../security/bearer.ts'
-import { askUntil } from '../client/ask-until.ts'
-import { findHttpDoor } from '../client/http-address.ts'
-import { askHttp, type HttpDoor, isObject, refusalIn, refuseAnotherBroker, urlOf } from '../client/http-api.ts'
+import { pollUntil } from '../client/ask-until.ts'
+import { findHttpEndpoint } from '../client/http-address.ts'
+import { askHttp, type HttpEndpoint, isObject, refusalIn, requireSameBroker, urlOf } from '../client/http-api.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { show } from '../terminal/output.ts'
@@ -19,15 +19,15 @@ interface Health {
 /** An unauthenticated caller gets only the code, without the message. */
 type Reason = { readonly code: string; readonly message?: string }
 
-export async function askHealth(
+export async function checkHealth(
   flags: BrokerFlags & HttpFlags & OutputFlags & { readonly wait?: number },
 ): Promise<void> {
-  const { door, health } = await askUntil(
+  const { door, health } = await pollUntil(
     flags.wait ?? 0,
     () => ask(flags),
     ({ health }) => health.status === 'ready',
   )
-  if (health.status === 'ready') await refuseAnotherBroker(door, flags)
+  if (health.status === 'ready') await requireSameBroker(door, flags)
   await show(flags.output, {
     data: {
       status: health.status,
@@ -50,8 +50,8 @@ function healthText({ status, warnings }: Health): string {
 }
 
 /** Looks up the HTTP address on every try, because a starting broker reports it only later. */
-async function ask(flags: BrokerFlags & HttpFlags): Promise<{ readonly door: HttpDoor; readonly health: Health }> {
-  const door = await findHttpDoor(flags)
+async function ask(flags: BrokerFlags & HttpFlags): Promise<{ readonly door: HttpEndpoint; readonly health: Health }> {
+  const door = await findHttpEndpoint(flags)
   return { door, health: await readiness(door.address) }
 }
 

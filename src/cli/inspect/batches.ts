@@ -24,7 +24,7 @@ import { recordJson } from '../consume/format.ts'
 import type { Json } from '../terminal/output.ts'
 import { entry, type Finding, type Format, header, note, problem } from './finding.ts'
 import { durableBytesOf, isInDataDir, lastIndexedPosition, type Seal, sealBeside } from './neighbours.ts'
-import type { Source } from './source.ts'
+import type { InspectedFile } from './source.ts'
 
 export const batchesFormat: Format = {
   name: 'segment',
@@ -65,7 +65,7 @@ function ownName(name: string): OwnName | null {
   return match === null ? null : { base: Number(match[1]), segmentId: Number(match[2]) }
 }
 
-export function* readBatches(source: Source, options: BatchOptions): Generator<Finding> {
+export function* readBatches(source: InspectedFile, options: BatchOptions): Generator<Finding> {
   const own = ownName(source.name)
   const kafkaBase = /^(\d{20})\.log$/.exec(source.name)?.[1]
   const seal = own === null ? null : sealBeside(source)
@@ -75,12 +75,12 @@ export function* readBatches(source: Source, options: BatchOptions): Generator<F
     segmentId: own?.segmentId ?? null,
     sealed: own === null ? null : seal !== null,
   })
-  const walk = new Walk(source, options, own, seal)
+  const walk = new BatchScanner(source, options, own, seal)
   yield* walk.run()
 }
 
-class Walk {
-  readonly #source: Source
+class BatchScanner {
+  readonly #source: InspectedFile
   readonly #options: BatchOptions
   readonly #own: OwnName | null
   readonly #seal: Seal | null
@@ -91,7 +91,7 @@ class Walk {
    */
   #next: number | null
 
-  constructor(source: Source, options: BatchOptions, own: OwnName | null, seal: Seal | null) {
+  constructor(source: InspectedFile, options: BatchOptions, own: OwnName | null, seal: Seal | null) {
     this.#source = source
     this.#options = options
     this.#own = own

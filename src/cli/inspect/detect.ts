@@ -5,7 +5,7 @@ import { type BatchOptions, batchesFormat, readBatches } from './batches.ts'
 import type { Finding, Format } from './finding.ts'
 import { journalFormat, journalMagic, readJournal } from './journal.ts'
 import { readSealFile, sealFormat, sealMagic } from './seal.ts'
-import type { Source } from './source.ts'
+import type { InspectedFile } from './source.ts'
 import {
   checkpointFormat,
   identityFormat,
@@ -19,7 +19,7 @@ import {
 
 export interface Detected {
   readonly format: Format
-  read(source: Source): Iterable<Finding>
+  read(source: InspectedFile): Iterable<Finding>
 }
 
 /**
@@ -29,7 +29,7 @@ export interface Detected {
 const kafkaSideFile =
   /\.(?:index|timeindex|txnindex|snapshot|checkpoint)$|^(?:.*-checkpoint|partition\.metadata|meta\.properties)$/
 
-export function detect(source: Source, options: BatchOptions): Detected {
+export function detect(source: InspectedFile, options: BatchOptions): Detected {
   if (kafkaSideFile.test(source.name)) {
     const what = `${source.path} is an auxiliary file of Kafka, which this command does not read`
     throw new CliError(exitCodes.runtime, `${what}; name the .log files, which are checked against their indexes`)
@@ -58,7 +58,7 @@ const batches = (options: BatchOptions): Detected => ({
 const magicAt = 16
 const batchHeaderBytes = 61
 
-function byContent(source: Source, options: BatchOptions): Detected | null {
+function byContent(source: InspectedFile, options: BatchOptions): Detected | null {
   const head = source.read(0, identitySlotBytes + 10)
   const at = (position: number) => head.toString('latin1', position, position + 8)
   if (at(0) === journalMagic) return journal

@@ -29,7 +29,7 @@ import { encodeRecord } from '../../wire/on-disk.ts'
 import { stampBatch } from '../../wire/record-batch.ts'
 import { detect } from './detect.ts'
 import type { Finding } from './finding.ts'
-import { Source } from './source.ts'
+import { InspectedFile } from './source.ts'
 
 let folder: string
 before(() => {
@@ -40,7 +40,7 @@ after(() => rmSync(folder, { recursive: true }))
 function findingsIn(name: string, bytes: Buffer): Finding[] {
   const path = join(folder, name)
   writeFileSync(path, bytes)
-  using source = Source.open(path)
+  using source = InspectedFile.open(path)
   return [...detect(source, { records: true, showRecords: false }).read(source)]
 }
 

@@ -28,7 +28,7 @@ import { readBatchHeader } from '../../wire/record-batch.ts'
 import { counted, type Json } from '../terminal/output.ts'
 import { batchValues } from './batches.ts'
 import { entry, type Finding, type Format, header, note, plain, problem } from './finding.ts'
-import type { Source } from './source.ts'
+import type { InspectedFile } from './source.ts'
 
 export const journalMagic = 'TIDEJRNL'
 
@@ -48,7 +48,7 @@ export const journalFormat: Format = {
 
 const kindNames = new Map<number, string>(Object.entries(entryKinds).map(([name, kind]) => [kind, name]))
 
-export function* readJournal(source: Source): Generator<Finding> {
+export function* readJournal(source: InspectedFile): Generator<Finding> {
   const sector = source.read(0, sectorBytes)
   const found = decodeFileHeader(sector)
   if (found === null) {
@@ -67,7 +67,7 @@ export function* readJournal(source: Source): Generator<Finding> {
   yield* walkFile(source, { seq: found.fileSeq, salt: found.salt, bytes: source.bytes })
 }
 
-function* walkFile(source: Source, file: WalkedFile): Generator<Finding> {
+function* walkFile(source: InspectedFile, file: WalkedFile): Generator<Finding> {
   const walk = new JournalWalk(file, null)
   for (;;) {
     const step = perform(walk.next(), source)
@@ -87,7 +87,7 @@ function* walkFile(source: Source, file: WalkedFile): Generator<Finding> {
   }
 }
 
-function perform<T>(reads: Reads<T>, source: Source): T {
+function perform<T>(reads: Reads<T>, source: InspectedFile): T {
   let next = reads.next()
   while (next.done !== true) {
     const bytes = source.read(next.value.position, next.value.length)

@@ -8,7 +8,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { checkpointTable } from '../../log/checkpoint.ts'
 import { decodeWhole } from '../../log/whole-file.ts'
 import { readSeal } from './seal.ts'
-import { Source } from './source.ts'
+import { InspectedFile } from './source.ts'
 
 export interface Seal {
   readonly end: number
@@ -17,21 +17,21 @@ export interface Seal {
 }
 
 /** Returns null if the seal file is missing or unreadable. */
-export function sealBeside(source: Source): Seal | null {
+export function sealBeside(source: InspectedFile): Seal | null {
   const path = source.path.replace(/\.log$/, '.seal')
   if (!existsSync(path)) return null
-  using seal = Source.open(path)
+  using seal = InspectedFile.open(path)
   return readSeal(seal).body
 }
 
 /** Assumes that the segment file is at its usual path: `<data directory>/topics/<partition>/<file>`. */
-const dataDirOf = (source: Source) => join(dirname(source.path), '..', '..')
+const dataDirOf = (source: InspectedFile) => join(dirname(source.path), '..', '..')
 
 /**
  * Whether the segment file is in a data directory. If so, the journal has any records that are incomplete at the end of
  * an open segment.
  */
-export function isInDataDir(source: Source): boolean {
+export function isInDataDir(source: InspectedFile): boolean {
   return existsSync(join(dataDirOf(source), 'identity'))
 }
 
@@ -39,13 +39,13 @@ export function isInDataDir(source: Source): boolean {
  * How many bytes of the segment file are synced according to the newest checkpoint. Returns 0 if no checkpoint lists
  * the segment.
  */
-export function durableBytesOf(source: Source, segmentId: number): number {
+export function durableBytesOf(source: InspectedFile, segmentId: number): number {
   const folder = dataDirOf(source)
   if (!isInDataDir(source)) return 0
   const numbers = readdirSync(folder).map(name => Number(/^checkpoint\.(\d+)$/.exec(name)?.[1] ?? 0))
   const newest = join(folder, `checkpoint.${Math.max(...numbers, 0)}`)
   if (!existsSync(newest)) return 0
-  using table = Source.open(newest)
+  using table = InspectedFile.open(newest)
   try {
     const { segments } = decodeWhole(table.read(0, table.bytes), newest, checkpointTable)
     return segments.find(row => row.segmentId === segmentId)?.flushedBytes ?? 0
@@ -61,10 +61,10 @@ const indexEntryBytes = 8
 /**
  * The file position of the last batch in Kafka's `.index` file for this log. Returns null if there is no index file.
  */
-export function lastIndexedPosition(source: Source): number | null {
+export function lastIndexedPosition(source: InspectedFile): number | null {
   const path = source.path.replace(/\.log$/, '.index')
   if (!/\.log$/.test(source.path) || !existsSync(path)) return null
-  using index = Source.open(path)
+  using index = InspectedFile.open(path)
   const bytes = index.read(0, index.bytes)
   // Take the maximum, because preallocated entries are zeros. Only the first real entry can have position 0.
   let last = 0

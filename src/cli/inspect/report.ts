@@ -5,7 +5,7 @@
 import { type Json, note, type OutputFormat, paint, printable, write, yamlOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
 import type { Finding, Format, FormatColumn, Values } from './finding.ts'
-import type { Source } from './source.ts'
+import type { InspectedFile } from './source.ts'
 
 export interface Counts {
   readonly entries: number
@@ -18,7 +18,7 @@ const chunkChars = 32 << 10
 
 /** Prints the findings, with at most `entriesMax` entries. All problems are reported regardless of that limit. */
 export async function report(
-  source: Source,
+  source: InspectedFile,
   format: Format,
   findings: Iterable<Finding>,
   { output, entriesMax }: { readonly output: OutputFormat; readonly entriesMax: number },
@@ -43,7 +43,7 @@ interface Printer {
   end(): Promise<void>
 }
 
-function printerOf(output: OutputFormat, source: Source, format: Format): Printer {
+function printerOf(output: OutputFormat, source: InspectedFile, format: Format): Printer {
   switch (output) {
     case 'json':
       return new JsonPrinter(source, format)
@@ -57,7 +57,7 @@ function printerOf(output: OutputFormat, source: Source, format: Format): Printe
 }
 
 /** Buffers small strings into larger writes. */
-class Chunks {
+class OutputBuffer {
   #text = ''
 
   async add(text: string): Promise<void> {
@@ -73,13 +73,13 @@ class Chunks {
 }
 
 class TablePrinter implements Printer {
-  readonly #out = new Chunks()
+  readonly #out = new OutputBuffer()
   readonly #columns: readonly FormatColumn[]
   readonly #title: string
   #hasTitle = false
   #hasHead = false
 
-  constructor(source: Source, format: Format) {
+  constructor(source: InspectedFile, format: Format) {
     this.#columns = format.columns
     this.#title = `${paint('bold', printable(source.path))}  ${format.name}, ${source.bytes} bytes\n`
   }
@@ -132,7 +132,7 @@ function scalarText(value: Json): string {
  * at the end. Relies on the header finding coming before any entry.
  */
 abstract class DocumentPrinter implements Printer {
-  protected readonly out = new Chunks()
+  protected readonly out = new OutputBuffer()
   readonly #head: Values
   readonly #problems: Problem[] = []
   readonly #notes: string[] = []
@@ -140,7 +140,7 @@ abstract class DocumentPrinter implements Printer {
   #document: Json = null
   #isBegun = false
 
-  constructor(source: Source, format: Format) {
+  constructor(source: InspectedFile, format: Format) {
     this.#head = { file: source.path, format: format.name, bytes: source.bytes }
   }
 
@@ -220,10 +220,10 @@ class YamlPrinter extends DocumentPrinter {
 
 /** Prints `FILE:POSITION` for every entry. */
 class NamePrinter implements Printer {
-  readonly #out = new Chunks()
+  readonly #out = new OutputBuffer()
   readonly #path: string
 
-  constructor(source: Source) {
+  constructor(source: InspectedFile) {
     this.#path = source.path
   }
 

@@ -9,7 +9,7 @@ import { say } from '../terminal/say.ts'
 import { detect, isKnownName } from './detect.ts'
 import type { Finding } from './finding.ts'
 import { report } from './report.ts'
-import { Source } from './source.ts'
+import { InspectedFile } from './source.ts'
 
 interface InspectFlags extends OutputFlags {
   readonly check?: boolean
@@ -27,7 +27,7 @@ export async function inspect(paths: readonly string[], flags: InspectFlags): Pr
 async function showAll(paths: readonly string[], { records = false, output, count }: InspectFlags): Promise<string[]> {
   const damaged: string[] = []
   for (const path of paths) {
-    using source = Source.open(path)
+    using source = InspectedFile.open(path)
     const { format, read } = detect(source, { records: false, showRecords: records })
     const { problems } = await report(source, format, read(source), {
       output,
@@ -91,7 +91,7 @@ function verdictIfThere(path: string): Verdict | null {
 
 /** Reads and verifies a whole file. */
 export function verdictOf(path: string): Verdict {
-  using source = Source.open(path)
+  using source = InspectedFile.open(path)
   const { format, read } = detect(source, { records: true, showRecords: false })
   const problems: { position: number; message: string }[] = []
   const notes: string[] = []

@@ -2,11 +2,11 @@
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { sealBody } from '../../log/seal-file.ts'
-import { decodeSound } from '../../log/whole-file.ts'
+import { decodeOrThrowCorrupt } from '../../log/whole-file.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { readInt64 } from '../../wire/record-batch.ts'
 import { entry, type Finding, type Format, header, plain, problem } from './finding.ts'
-import type { Source } from './source.ts'
+import type { InspectedFile } from './source.ts'
 
 export const sealFormat: Format = {
   name: 'seal',
@@ -30,7 +30,7 @@ interface Read {
 }
 
 /** Returns the seal file's body (null if unreadable), and any problems in its header, footer or body. */
-export function readSeal(source: Source): Read {
+export function readSeal(source: InspectedFile): Read {
   const problems: Finding[] = []
   const footerAt = source.bytes - footerBytes
   if (footerAt < headerBytes) return { body: null, problems: [problem(0, 'it is too short for a seal file')] }
@@ -60,14 +60,14 @@ export function readSeal(source: Source): Read {
     return { body: null, problems: [...problems, problem(bodyAt, 'the body does not match its checksum')] }
   }
   try {
-    return { body: decodeSound(sealBody, bytes, 'the body'), problems }
+    return { body: decodeOrThrowCorrupt(sealBody, bytes, 'the body'), problems }
   } catch (error) {
     if (!(error instanceof TidelogError)) throw error
     return { body: null, problems: [...problems, problem(bodyAt, error.message)] }
   }
 }
 
-export function* readSealFile(source: Source): Generator<Finding> {
+export function* readSealFile(source: InspectedFile): Generator<Finding> {
   const { body, problems } = readSeal(source)
   yield* problems
   if (body === null) return

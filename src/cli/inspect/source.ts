@@ -13,7 +13,7 @@ import { CliError } from '../terminal/failure.ts'
  */
 const writtenMsMax = 100
 
-export class Source implements Disposable {
+export class InspectedFile implements Disposable {
   readonly path: string
   readonly name: string
   readonly bytes: number
@@ -26,7 +26,7 @@ export class Source implements Disposable {
     this.#fd = fd
   }
 
-  static open(path: string): Source {
+  static open(path: string): InspectedFile {
     let fd: number
     try {
       fd = openSync(path, 'r')
@@ -41,7 +41,7 @@ export class Source implements Disposable {
         `${path} is ${stat.isDirectory() ? 'a folder; name a file in it, or check all of it with --check' : 'not a file; name one'}`,
       )
     }
-    return new Source(path, fd, stat.size)
+    return new InspectedFile(path, fd, stat.size)
   }
 
   /** Reads `length` bytes at `position`, or fewer at the end of the file. */

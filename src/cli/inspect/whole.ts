@@ -6,10 +6,10 @@ import { TidelogError } from '../../base/errors.ts'
 import { identityTable } from '../../cluster/identity.ts'
 import { fromFile, metadataFile, metadataState } from '../../cluster/snapshot.ts'
 import { checkpointTable } from '../../log/checkpoint.ts'
-import { decodeSound, decodeWhole } from '../../log/whole-file.ts'
+import { decodeOrThrowCorrupt, decodeWhole } from '../../log/whole-file.ts'
 import type { Message } from '../../wire/messages/schema.ts'
 import { type Finding, type Format, header, note, plain, problem } from './finding.ts'
-import type { Source } from './source.ts'
+import type { InspectedFile } from './source.ts'
 
 export const wholeMagic = 'TIDEFILE'
 export const identitySlotBytes = 512
@@ -18,7 +18,7 @@ export const identityFormat: Format = { name: 'identity', columns: [] }
 export const metadataFormat: Format = { name: 'metadata', columns: [] }
 export const checkpointFormat: Format = { name: 'checkpoint', columns: [] }
 
-export function* readIdentity(source: Source): Generator<Finding> {
+export function* readIdentity(source: InspectedFile): Generator<Finding> {
   const bytes = source.read(0, identitySlotBytes * 2)
   const copies: { readonly generation: number; readonly slot: number; readonly value: unknown }[] = []
   for (const slot of [0, 1]) {
@@ -34,13 +34,13 @@ export function* readIdentity(source: Source): Generator<Finding> {
   yield { is: 'document', value: plain(newest.value) }
 }
 
-export function* readCheckpoint(source: Source): Generator<Finding> {
+export function* readCheckpoint(source: InspectedFile): Generator<Finding> {
   const read = decoded(checkpointTable, source.read(0, source.bytes), 'the file')
   if (read instanceof TidelogError) yield problem(0, read.message)
   else yield { is: 'document', value: plain(read) }
 }
 
-export function* readMetadata(source: Source): Generator<Finding> {
+export function* readMetadata(source: InspectedFile): Generator<Finding> {
   const read = decoded(metadataFile, source.read(0, source.bytes), 'the file')
   if (read instanceof TidelogError) return yield problem(0, read.message)
   try {
@@ -55,7 +55,7 @@ export function* readMetadata(source: Source): Generator<Finding> {
     })
     yield {
       is: 'document',
-      value: plain(decodeSound(metadataState, state.subarray(2), 'the state', state.readUInt16BE(0))),
+      value: plain(decodeOrThrowCorrupt(metadataState, state.subarray(2), 'the state', state.readUInt16BE(0))),
     }
   } catch (error) {
     if (!(error instanceof TidelogError)) throw error

@@ -9,17 +9,17 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { exitCodes } from '../../base/errors.ts'
-import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import { Partitioner } from '../client/partitioner.ts'
-import { type OutgoingRecord, Sender, type SendSettings } from '../client/sender.ts'
+import { BatchSender, type OutgoingRecord, type SendSettings } from '../client/sender.ts'
 import { unescaped } from '../consume/format.ts'
 import { CliError, failureOf, interruptedExitCode, kafkaErrorName } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import { type Line, linesOf } from '../terminal/lines.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { note } from '../terminal/output.ts'
-import { Progress } from '../terminal/progress.ts'
-import { HeldUp } from './stall-notice.ts'
+import { ProgressLine } from '../terminal/progress.ts'
+import { StallNotice } from './stall-notice.ts'
 import { compileTemplate } from './template.ts'
 
 interface ProduceFlags extends BrokerFlags, SendSettings {
@@ -35,7 +35,7 @@ interface ProduceFlags extends BrokerFlags, SendSettings {
   readonly quiet?: boolean
 }
 
-type Handfuls = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
+type RecordChunks = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
 type Unplaced = Omit<OutgoingRecord, 'partition'>
 
 /** Below the brokers' default maximum batch size, because all of these records may go to one partition as one batch. */
@@ -56,8 +56,8 @@ export async function produce(name: string, files: readonly string[], flags: Pro
       const which = partitions === 1 ? 'it has only partition 0' : `it has 0 to ${partitions - 1}`
       throw new CliError(exitCodes.notFound, `topic ${name} has no partition ${flags.partition}; ${which}`)
     }
-    const heldUp = new HeldUp(flags)
-    await using sender = await Sender.open(cluster, name, flags, {
+    const heldUp = new StallNotice(flags)
+    await using sender = await BatchSender.open(cluster, name, flags, {
       signal,
       onRetry: error => heldUp.noteFailure(error),
     })
@@ -91,7 +91,7 @@ function refuseContradictions(files: readonly string[], flags: ProduceFlags): vo
 }
 
 /** Describes the topic. With `mayCreate`, a missing topic is created with the broker's defaults. */
-async function topicFor(cluster: Cluster, name: string, mayCreate: boolean): Promise<TopicFacts> {
+async function topicFor(cluster: ClusterConnection, name: string, mayCreate: boolean): Promise<TopicFacts> {
   const [topic] = await cluster.topics([name])
   if (topic !== undefined) return topic
   if (mayCreate) {
@@ -116,15 +116,15 @@ interface Sending {
   readonly flags: ProduceFlags
   /** Whether a user types the lines at a terminal. */
   readonly isTyped: boolean
-  readonly heldUp: HeldUp
+  readonly heldUp: StallNotice
 }
 
 async function sendAll(
-  sender: Sender,
-  handfuls: Handfuls,
+  sender: BatchSender,
+  handfuls: RecordChunks,
   { partitions, signal, flags, isTyped, heldUp }: Sending,
 ): Promise<void> {
-  using progress = new Progress(flags.quiet !== true && !isTyped)
+  using progress = new ProgressLine(flags.quiet !== true && !isTyped)
   const tell = (sentence: string) => {
     if (flags.quiet === true) return
     progress.clear()

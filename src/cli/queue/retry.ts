@@ -3,7 +3,7 @@
 import { exitCodes } from '../../base/errors.ts'
 import { retryDeadLettersApi } from '../../broker/internal/queue-tools.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { askOwn, requireSuccess } from '../client/ask-own.ts'
+import { requireSuccess, sendDirectRequest } from '../client/ask-own.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireQueue } from '../group/describe.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -18,7 +18,12 @@ export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): 
     const { coordinator } = await requireQueue(cluster, id)
     const doing = `retry the dead letters of queue ${id}`
     // Sent to one node only: a second request would also retry the records that have failed again meanwhile.
-    const response = await askOwn([coordinator], { doing, api: retryDeadLettersApi, body: { groupId: id }, waitMs })
+    const response = await sendDirectRequest([coordinator], {
+      doing,
+      api: retryDeadLettersApi,
+      body: { groupId: id },
+      waitMs,
+    })
     if (response.errorCode === kafkaErrors.INVALID_CONFIG) {
       const remedy = `'tidelog queue reset' delivers records again from an offset`
       throw new CliError(

@@ -2,8 +2,8 @@
 import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../broker/internal/queue-tools.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { askOwn, requireSuccess } from '../client/ask-own.ts'
-import { type Cluster, withCluster } from '../client/connection.ts'
+import { requireSuccess, sendDirectRequest } from '../client/ask-own.ts'
+import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { knownGroups, requireQueue } from '../group/describe.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
@@ -76,8 +76,8 @@ export async function describeQueue(id: string, flags: BrokerFlags & OutputFlags
   })
 }
 
-async function count({ addresses }: Cluster, doing: string, groupIds: readonly string[]) {
-  return (await askOwn(addresses, { doing, api: countQueuesApi, body: { groupIds } })).groups
+async function count({ addresses }: ClusterConnection, doing: string, groupIds: readonly string[]) {
+  return (await sendDirectRequest(addresses, { doing, api: countQueuesApi, body: { groupIds } })).groups
 }
 
 type Row = Partial<ShownCounts> & {

@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { isRejoining, loadIdentity } from '../../cluster/identity.ts'
-import { goOnAsBackup, rejoin } from '../../engine/joining/rejoin.ts'
+import { continueAsBackup, rejoin } from '../../engine/joining/rejoin.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { namesIn } from '../../server/data-dir/content.ts'
@@ -53,7 +53,7 @@ async function rejoinOne(path: string, { nodeId, last = false }: Flags): Promise
     const isPending = isRejoining(identity)
     if (last) {
       if (!identity.hasLostState && !isPending) return []
-      await goOnAsBackup(disk, identity)
+      await continueAsBackup(disk, identity)
       return [`start node ${identity.nodeId}, then run tidelog cluster recover against it`]
     }
     if (!identity.wasRefused && !identity.hasLostState && !isPending) return []

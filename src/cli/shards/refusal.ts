@@ -5,7 +5,7 @@
 import { shardPlaceIn } from '../../server/settings/shards.ts'
 
 /** Returns false if this process is not a shard, or if its parent process is gone. */
-export function tellMachine(refusal: string): Promise<boolean> {
+export function reportToParent(refusal: string): Promise<boolean> {
   if (shardPlaceIn(process.env) === null || !process.connected) return Promise.resolve(false)
   return new Promise(resolve => process.send?.({ refusal }, undefined, undefined, error => resolve(error === null)))
 }

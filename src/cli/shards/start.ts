@@ -20,7 +20,7 @@ import {
   type Machine,
   portsOfShard,
   portsProblem,
-  type ShardPlace,
+  type ShardAssignment,
   settingsOfShard,
 } from '../../server/settings/shards.ts'
 import type { Settings } from '../../server/settings/types.ts'
@@ -42,7 +42,7 @@ export async function startShards(settings: Settings, warnings: readonly string[
   const words = [...ownProgram(), ...process.argv.slice(2)] as [string, ...string[]]
   // Shards that join a cluster may not have node ids yet, so they are numbered from 1.
   const isJoining = settings.cluster !== null
-  const numberOf = (place: ShardPlace) =>
+  const numberOf = (place: ShardAssignment) =>
     isJoining ? place.index + 1 : settingsOfShard(settings, place).cluster!.nodeId
   const byNode = new Map(places.map(place => [numberOf(place), place]))
   const spare = isJoining ? settings.shards - 1 : Math.floor((settings.shards - 1) / 2)
@@ -55,7 +55,7 @@ export async function startShards(settings: Settings, warnings: readonly string[
       restarts: true,
       // After the first start, some disks may have failed. Shards that form their own cluster still need a majority.
       mayLack: labels.some(label => label !== null) ? spare : 0,
-      environmentOf: node => ({ ...process.env, ...environmentOfShard(byNode.get(node) as ShardPlace) }),
+      environmentOf: node => ({ ...process.env, ...environmentOfShard(byNode.get(node) as ShardAssignment) }),
       onLine: null,
       onReady: (node, line) => readyLines.set(node, line),
       onMessage: message => {
@@ -89,7 +89,7 @@ async function settleMachine(
   settings: Settings,
   labels: readonly (DiskLabel | null)[],
   log: Logger,
-): Promise<readonly ShardPlace[]> {
+): Promise<readonly ShardAssignment[]> {
   const { dataDir, acceptDataLoss, restore, shards, nodeId: given, disks, journalDir } = settings
   checkJournalStore(settings)
   for (const [index, label] of labels.entries())

@@ -15,13 +15,13 @@ import { nodeClock } from '../../platform/clock.ts'
 import { garbageCheck } from '../../platform/garbage.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { Logger } from '../../server/logging/log.ts'
-import type { Doors } from '../../server/open-listeners.ts'
+import type { ListenerEndpoints } from '../../server/open-listeners.ts'
 import { isInImage, isSupervised } from '../../server/settings/environment.ts'
 import { readSettings } from '../../server/settings/settings.ts'
 import { settingsOfShard, shardPlaceIn } from '../../server/settings/shards.ts'
 import type { Settings } from '../../server/settings/types.ts'
 import type { Reopening } from '../../server/stateless.ts'
-import { tellMachine } from '../shards/refusal.ts'
+import { reportToParent } from '../shards/refusal.ts'
 import { oneLine, say } from '../terminal/say.ts'
 import { stopSignal } from '../terminal/stop-signal.ts'
 import { restartForSmallMemory } from './allocator.ts'
@@ -105,14 +105,14 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
 }
 
 /** Example: `kafka=localhost:9092 text=localhost:9091`. Disabled listeners are left out. */
-function doorsText(doors: Doors): string {
+function doorsText(doors: ListenerEndpoints): string {
   const { more, ...first } = doors
   return Object.entries({ ...first, ...Object.fromEntries(more) })
     .flatMap(([name, address]) => (address === null ? [] : [`${name}=${addressText(address)}`]))
     .join(' ')
 }
 
-function consoleUrl({ http, kafka }: Doors, settings: Settings): string | null {
+function consoleUrl({ http, kafka }: ListenerEndpoints, settings: Settings): string | null {
   if (http === null || settings.console === 'off') return null
   // A browser cannot open a wildcard address. With TLS it needs a host name that is in the certificate, as Kafka
   // clients do.
@@ -140,7 +140,7 @@ const triedOut =
 async function refuse(error: unknown): Promise<number> {
   const sentence = sentenceOf(error)
   const whole = isInImage(process.env) && sentence.includes('--insecure-listen') ? sentence + triedOut : sentence
-  if (!(await tellMachine(whole))) say(whole)
+  if (!(await reportToParent(whole))) say(whole)
   return exitCodeOf(error)
 }
 

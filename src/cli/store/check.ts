@@ -1,13 +1,13 @@
 /** `tidelog store check`: tests which required behaviours an object store has. */
 import { exitCodes, TidelogError } from '../../base/errors.ts'
-import { checkStore, type Finding, type StoreTry } from '../../platform/store/check.ts'
+import { checkStore, type Finding, type StoreCheckName } from '../../platform/store/check.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { show, tableOf } from '../terminal/output.ts'
 
 /** For each test, the feature that does not work if the test fails. */
-const neededBy: Readonly<Record<StoreTry, string>> = {
+const neededBy: Readonly<Record<StoreCheckName, string>> = {
   'reads back': 'everything',
   'checks sums': 'nothing',
   'short ends': 'nothing',

@@ -1,16 +1,24 @@
 /** `tidelog store cost`: multiplies the brokers' object store requests and their topics' stored bytes by the prices. */
 import { exitCodes } from '../../base/errors.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
-import { amazonsReplicationPrices, imaginedLoad, type MonthlyCost, monthlyCost } from '../../config/monthly-cost.ts'
-import { amazonsPrices, dollarsOfRoom, pricesOf } from '../../config/store-prices.ts'
+import { amazonsReplicationPrices, assumedLoad, type MonthlyCost, monthlyCost } from '../../config/monthly-cost.ts'
+import { amazonsPrices, pricesOf, storageDollars } from '../../config/store-prices.ts'
 import type { StoreOperation } from '../../engine/tiering/store-meter.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { allNodes } from '../client/all-nodes.ts'
 import { brokerConfigAt, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
-import { findHttpDoor } from '../client/http-address.ts'
-import { askApi, askText, type HttpDoor, isObject, notOffered, refuseAnotherBroker, urlOf } from '../client/http-api.ts'
+import { findHttpEndpoint } from '../client/http-address.ts'
+import {
+  askApi,
+  askText,
+  type HttpEndpoint,
+  isObject,
+  notOffered,
+  requireSameBroker,
+  urlOf,
+} from '../client/http-api.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, show, tableOf } from '../terminal/output.ts'
@@ -49,12 +57,12 @@ export async function showStoreCost(flags: CostFlags): Promise<void> {
     if ((retentionHours ?? nodes) === undefined) return showMeasured({ ...flags, output }, replicationPrices)
     throw new CliError(exitCodes.usage, '--retention-hours and --nodes describe an assumed load; add --mb-per-second')
   }
-  const load = imaginedLoad(mbPerSecond * 1e6, retentionHours ?? 168, nodes ?? 3)
+  const load = assumedLoad(mbPerSecond * 1e6, retentionHours ?? 168, nodes ?? 3)
   const month = monthlyCost(load, pricesOf(flags.prices ?? amazonsPrices), replicationPrices)
   await show(output, { data: { month }, names: () => [month.store.dollars.toFixed(2)], table: () => monthText(month) })
 }
 
-async function countsAt(door: HttpDoor): Promise<Counts> {
+async function countsAt(door: HttpEndpoint): Promise<Counts> {
   const { status, text } = await askText(door.address, '/metrics')
   if (status !== 200) {
     throw new CliError(exitCodes.runtime, `${urlOf(door.address)} has no metrics: ${notOffered}`)
@@ -68,14 +76,14 @@ async function countsAt(door: HttpDoor): Promise<Counts> {
 
 /** Collects the metrics of all brokers. With `--http`, or if there is only one broker, collects only that broker's. */
 async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missing: string[] }> {
-  const door = await findHttpDoor(flags)
-  await refuseAnotherBroker(door, flags)
+  const door = await findHttpEndpoint(flags)
+  await requireSameBroker(door, flags)
   const own = await countsAt(door)
   const brokers = flags.http === undefined ? await brokersOf(flags) : []
   if (brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId) return countsBehind(flags, door, own)
   if (brokers.length < 2) return { all: [own], missing: [] }
   const ask = async (broker: string) => {
-    const theirs = await findHttpDoor({ brokers: broker })
+    const theirs = await findHttpEndpoint({ brokers: broker })
     return theirs.isCertain ? countsAt(theirs) : null
   }
   const names = brokers.map(addressText)
@@ -87,7 +95,7 @@ async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missi
 }
 
 /** A shared listener leads to no particular node, so each broker is queried at its own HTTP address. */
-async function countsBehind({ brokers }: BrokerFlags, door: HttpDoor, own: Counts) {
+async function countsBehind({ brokers }: BrokerFlags, door: HttpEndpoint, own: Counts) {
   const nodes = (await allNodes(parseBrokers(brokers)))?.nodes.filter(({ role }) => role !== 'storage')
   if (nodes === undefined) return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
   const asking = nodes.map(async ({ nodeId, httpHost: host, httpPort: port }) => {
@@ -181,7 +189,7 @@ async function showMeasured(flags: CostFlags, replicationPrices: string): Promis
       name,
       bytes,
       requestsPerDay: sumOf(own, 'perDay'),
-      dollarsPerDay: dollarsOfRoom(prices, bytes) + sumOf(own, 'dollarsPerDay'),
+      dollarsPerDay: storageDollars(prices, bytes) + sumOf(own, 'dollarsPerDay'),
     }
   })
   // The remaining requests: metadata snapshots, the sweep's listings, and requests of topics that have since been

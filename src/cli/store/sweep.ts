@@ -4,7 +4,7 @@ import { sweepStoreApi } from '../../broker/internal/sweep-store.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { allNodes } from '../client/all-nodes.ts'
-import { type Asking, withBroker } from '../client/broker-ask.ts'
+import { type BrokerConnection, withBroker } from '../client/broker-ask.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { sharingAt, withWantedNode } from '../client/one-address.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -35,7 +35,7 @@ export async function sweepStore(flags: BrokerFlags & OutputFlags & { readonly y
   note('the sweep has resumed, at one folder per minute')
 }
 
-type WithNode = <T>(task: (broker: Asking) => Promise<T>) => Promise<T>
+type WithNode = <T>(task: (broker: BrokerConnection) => Promise<T>) => Promise<T>
 
 /** Returns a function that runs a task on a connection to the controller, because only the controller sweeps. */
 async function controllerOf({ brokers }: BrokerFlags): Promise<WithNode> {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Command } from 'commander'
-import { inOurWords, takeOtherOptions } from './command-aliases.ts'
+import { addOptionAliases, resolveAliases } from './command-aliases.ts'
 import { brokersOption, yesOption } from './options.ts'
-import { parsePlace } from './values.ts'
+import { parseOffsetSpec } from './values.ts'
 
 const same: Readonly<Record<string, string>> = {
   'topic list': 'topic ls',
@@ -32,7 +32,7 @@ const split = (line: string) => line.split(' ')
 
 describe('words of other tools', () => {
   for (const [theirs, ours] of Object.entries(same)) {
-    it(`'${theirs}' is '${ours}'`, () => assert.deepEqual(inOurWords(split(theirs)), split(ours)))
+    it(`'${theirs}' is '${ours}'`, () => assert.deepEqual(resolveAliases(split(theirs)), split(ours)))
   }
 
   it('are no reason to touch ours, nor what is no word at all', () => {
@@ -45,18 +45,18 @@ describe('words of other tools', () => {
       '--port 0',
       'x',
     ]
-    for (const line of lines) assert.deepEqual(inOurWords(split(line)), split(line))
-    assert.deepEqual(inOurWords([]), [])
+    for (const line of lines) assert.deepEqual(resolveAliases(split(line)), split(line))
+    assert.deepEqual(resolveAliases([]), [])
   })
 
   it('may be options, which count as ours and are not in the help', () => {
     const command = new Command('seek').addOption(brokersOption()).addOption(yesOption())
-    takeOtherOptions(command)
+    addOptionAliases(command)
     command.parse(['--bootstrap-server', 'h:1', '--execute'], { from: 'user' })
     assert.deepEqual(command.opts(), { brokers: 'h:1', yes: true })
     assert.doesNotMatch(command.helpInformation(), /--bootstrap|--execute/)
-    const consume = new Command('consume').option('-o, --offset <PLACE>', 'where', parsePlace)
-    takeOtherOptions(consume)
+    const consume = new Command('consume').option('-o, --offset <PLACE>', 'where', parseOffsetSpec)
+    addOptionAliases(consume)
     assert.deepEqual(consume.parse(['--from-beginning'], { from: 'user' }).opts(), { offset: { at: 'beginning' } })
   })
 })

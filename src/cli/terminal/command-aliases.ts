@@ -43,12 +43,12 @@ const subcommands: Readonly<Record<'topic' | 'group' | 'queue', Words>> = {
 }
 
 /** The alias that the help shows next to the subcommand's name. Null if most tools use the same name as tidelog. */
-export function shownWord(name: string): string | null {
+export function shownAlias(name: string): string | null {
   return { ls: 'list', info: 'describe', rm: 'delete' }[name] ?? null
 }
 
 /** Translates known aliases in the arguments to tidelog's names. Unknown words are left for the parser to reject. */
-export function inOurWords(words: readonly string[]): string[] {
+export function resolveAliases(words: readonly string[]): string[] {
   const [first, second, ...rest] = words
   if (first === undefined) return []
   if (first === 'help' && second !== undefined) return [first, ours(verbs, second), ...rest]
@@ -114,8 +114,8 @@ const options: Readonly<Record<string, string>> = {
 }
 
 /** Adds the other tools' options as hidden aliases to a command and its subcommands. */
-export function takeOtherOptions(command: Command): void {
-  for (const each of command.commands) takeOtherOptions(each)
+export function addOptionAliases(command: Command): void {
+  for (const each of command.commands) addOptionAliases(each)
   const offset = command.options.find(({ long }) => long === '--offset')
   if (offset !== undefined) command.addOption(fromBeginning(offset))
   for (const [other, name] of Object.entries(options)) {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
-import { Splitter } from './lines.ts'
+import { LineSplitter } from './lines.ts'
 
 describe('lines', () => {
   it('are the same however the bytes come', () => {
@@ -15,7 +15,7 @@ describe('lines', () => {
         fc.array(fc.nat(7)),
         (lines, cuts) => {
           const bytes = Buffer.from(lines.map(line => `${line}\n`).join(''))
-          const splitter = new Splitter('test')
+          const splitter = new LineSplitter('test')
           const found: string[] = []
           let from = 0
           for (let i = 0; from < bytes.length; i++) {
@@ -32,7 +32,7 @@ describe('lines', () => {
   })
 
   it('count, and the last one needs no newline', () => {
-    const splitter = new Splitter('a file')
+    const splitter = new LineSplitter('a file')
     assert.deepEqual(
       splitter.push(Buffer.from('one\n\nthr')).map(({ number, bytes }) => [number, bytes.toString()]),
       [
@@ -46,7 +46,7 @@ describe('lines', () => {
   })
 
   const linesIn = (bytes: Buffer, raw = false) => {
-    const splitter = new Splitter('a file', raw)
+    const splitter = new LineSplitter('a file', raw)
     return [...splitter.push(bytes), ...splitter.end()].map(line => line.bytes.toString('latin1'))
   }
 
@@ -69,7 +69,7 @@ describe('lines', () => {
   })
 
   it('have an end, or nobody could send them', () => {
-    const splitter = new Splitter('a file')
+    const splitter = new LineSplitter('a file')
     const chunk = Buffer.alloc(40 << 20)
     splitter.push(chunk)
     assert.throws(() => splitter.push(chunk), /line 1 of a file is longer than 64 MiB/)

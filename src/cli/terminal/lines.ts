@@ -6,7 +6,7 @@
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { exitCodes, systemCode } from '../../base/errors.ts'
-import { NotUtf16, Utf8Decoder } from '../../base/text-encoding.ts'
+import { InvalidUtf16Error, Utf8Decoder } from '../../base/text-encoding.ts'
 import { CliError } from './failure.ts'
 
 const lineBytesMax = 64 << 20
@@ -50,7 +50,7 @@ async function* linesIn(
   source: string,
   { signal, raw }: LineOptions,
 ): AsyncGenerator<readonly Line[]> {
-  const splitter = new Splitter(source, raw)
+  const splitter = new LineSplitter(source, raw)
   const stop = () => stream.destroy()
   signal.addEventListener('abort', stop)
   try {
@@ -66,7 +66,7 @@ async function* linesIn(
 }
 
 /** Splits bytes into lines. An incomplete line is buffered until more bytes arrive. */
-export class Splitter {
+export class LineSplitter {
   readonly #source: string
   readonly #decoder: Utf8Decoder | null
   #number = 0
@@ -138,7 +138,7 @@ function readFailure(error: unknown, source: string): Error {
   const code = systemCode(error)
   if (code === 'ENOENT') return new CliError(exitCodes.notFound, `${source}: there is no such file; check the path`)
   if (code !== null) return new CliError(exitCodes.runtime, `${source} cannot be read (${code})`)
-  if (error instanceof NotUtf16) {
+  if (error instanceof InvalidUtf16Error) {
     return new CliError(
       exitCodes.runtime,
       `${source}: ${error.message}; save it as UTF-8, or send its bytes with --raw`,

@@ -1,6 +1,6 @@
 /** Options that many commands share, each with one name and one meaning. */
 import { type Command, Option } from 'commander'
-import { shownWord } from './command-aliases.ts'
+import { shownAlias } from './command-aliases.ts'
 import { type OutputFormat, outputFormats } from './output.ts'
 
 export interface BrokerFlags {
@@ -44,7 +44,7 @@ export function verb(parent: Command, usage: string, description: string): Comma
   const command = parent.command(usage).description(description).allowExcessArguments(false)
   const { outputError } = command.configureOutput()
   command.configureOutput({ outputError: (text, write) => outputError?.(withPairHint(command, text), write) })
-  const word = shownWord(command.name())
+  const word = shownAlias(command.name())
   return word === null ? command : command.alias(word)
 }
 

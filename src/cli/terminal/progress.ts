@@ -2,7 +2,7 @@
 
 const everyMs = 200
 
-export class Progress implements Disposable {
+export class ProgressLine implements Disposable {
   readonly #isShown: boolean
   #lastMs = 0
   #width = 0

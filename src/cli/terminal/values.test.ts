@@ -2,7 +2,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { InvalidArgumentError } from 'commander'
-import { parseBytes, parseDuration, parsePair, parsePartitions, parsePlace, parseTime, wholeNumber } from './values.ts'
+import {
+  parseBytes,
+  parseDuration,
+  parseOffsetSpec,
+  parsePair,
+  parsePartitions,
+  parseTime,
+  wholeNumber,
+} from './values.ts'
 
 function assertRefused(parse: (text: string) => unknown, texts: readonly string[]): void {
   for (const text of texts) assert.throws(() => parse(text), InvalidArgumentError, `'${text}'`)
@@ -58,13 +66,13 @@ describe('a value of an option', () => {
   })
 
   it('may be a place in a log', () => {
-    assert.deepEqual(parsePlace('beginning'), { at: 'beginning' })
-    assert.deepEqual(parsePlace('end'), { at: 'end' })
+    assert.deepEqual(parseOffsetSpec('beginning'), { at: 'beginning' })
+    assert.deepEqual(parseOffsetSpec('end'), { at: 'end' })
     // As rpk and kaf say it.
-    assert.deepEqual([parsePlace('start'), parsePlace('newest')], [{ at: 'beginning' }, { at: 'end' }])
-    assert.deepEqual(parsePlace('17'), { at: 'offset', offset: 17 })
-    assert.deepEqual(parsePlace('-3'), { at: 'last', count: 3 })
-    assert.deepEqual(parsePlace('@1700000000000'), { at: 'time', timestampMs: 1_700_000_000_000 })
-    assertRefused(parsePlace, ['', 'begin', '1.5', '--1', '@', '@x'])
+    assert.deepEqual([parseOffsetSpec('start'), parseOffsetSpec('newest')], [{ at: 'beginning' }, { at: 'end' }])
+    assert.deepEqual(parseOffsetSpec('17'), { at: 'offset', offset: 17 })
+    assert.deepEqual(parseOffsetSpec('-3'), { at: 'last', count: 3 })
+    assert.deepEqual(parseOffsetSpec('@1700000000000'), { at: 'time', timestampMs: 1_700_000_000_000 })
+    assertRefused(parseOffsetSpec, ['', 'begin', '1.5', '--1', '@', '@x'])
   })
 })

@@ -107,7 +107,7 @@ export function parseTime(text: string, nowMs = Date.now()): number {
 }
 
 /** A position in a partition's log as the user gave it, not yet resolved to an offset. */
-export type Place =
+export type OffsetSpec =
   | { readonly at: 'beginning' }
   | { readonly at: 'end' }
   | { readonly at: 'offset'; readonly offset: number }
@@ -116,7 +116,7 @@ export type Place =
   | { readonly at: 'time'; readonly timestampMs: number }
 
 /** Parses `beginning`, `end`, an offset, `-N` for the last N records, or `@TIME`. */
-export function parsePlace(text: string): Place {
+export function parseOffsetSpec(text: string): OffsetSpec {
   if (['beginning', 'earliest', 'start', 'oldest'].includes(text)) return { at: 'beginning' }
   if (['end', 'latest', 'newest'].includes(text)) return { at: 'end' }
   if (/^\d{1,16}$/.test(text)) return { at: 'offset', offset: Number(text) }

@@ -1,11 +1,11 @@
 /** `topic create`, `topic trim` and `topic rm`. Irreversible changes are only previewed unless `--yes` is given. */
 import { exitCodes } from '../../base/errors.ts'
-import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import { offsetsOf } from '../client/places.ts'
 import { attempt, CliError, failureOf, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
-import type { Place } from '../terminal/values.ts'
+import type { OffsetSpec } from '../terminal/values.ts'
 
 interface CreateFlags extends BrokerFlags {
   readonly partitions?: number
@@ -60,7 +60,7 @@ interface Trim {
 
 export async function trimTopic(
   name: string,
-  flags: ChangeFlags & { readonly before: Place; readonly partition?: readonly number[] },
+  flags: ChangeFlags & { readonly before: OffsetSpec; readonly partition?: readonly number[] },
 ): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const topic = await cluster.topic(name)
@@ -96,7 +96,7 @@ export async function trimTopic(
   })
 }
 
-async function trimsOf(cluster: Cluster, topic: TopicFacts, before: Place): Promise<Trim[]> {
+async function trimsOf(cluster: ClusterConnection, topic: TopicFacts, before: OffsetSpec): Promise<Trim[]> {
   const ranges = await cluster.ranges(topic)
   const short = topic.partitions.find(
     ({ partition }) => before.at === 'offset' && before.offset > ranges.get(partition)!.end,
@@ -173,7 +173,11 @@ export async function removeTopics(
 }
 
 /** Describes the topics. Unless `mayBeMissing`, throws if any is missing, so that none of them is deleted. */
-async function foundTopics(cluster: Cluster, names: readonly string[], mayBeMissing: boolean): Promise<TopicFacts[]> {
+async function foundTopics(
+  cluster: ClusterConnection,
+  names: readonly string[],
+  mayBeMissing: boolean,
+): Promise<TopicFacts[]> {
   const unique = [...new Set(names)]
   const found = await cluster.topics(unique)
   for (const name of unique) {
@@ -182,7 +186,7 @@ async function foundTopics(cluster: Cluster, names: readonly string[], mayBeMiss
   return found
 }
 
-async function removalOf(cluster: Cluster, topic: TopicFacts): Promise<Removal> {
+async function removalOf(cluster: ClusterConnection, topic: TopicFacts): Promise<Removal> {
   const led = { ...topic, partitions: topic.partitions.filter(({ leader }) => leader >= 0) }
   const ranges = await cluster.ranges(led)
   const records = [...ranges.values()].reduce((sum, { start, end }) => sum + end - start, 0)

@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander'
 import { brokersOption, httpOption, outputOption, verb, yesOption } from '../terminal/options.ts'
-import { collect, parsePair, parsePartitions, parsePlace, wholeNumber } from '../terminal/values.ts'
+import { collect, parseOffsetSpec, parsePair, parsePartitions, wholeNumber } from '../terminal/values.ts'
 
 export function define(program: Command): void {
   const topic = program.command('topic').description('List, create, describe, configure, trim and delete topics.')
@@ -57,7 +57,7 @@ function defineChanging(topic: Command): void {
   verb(topic, 'trim <NAME>', 'Delete the oldest records of a topic.')
     .addOption(brokersOption())
     .addOption(outputOption())
-    .requiredOption('--before <PLACE>', 'an offset, end, -N to keep the last N, or @TIME', parsePlace)
+    .requiredOption('--before <PLACE>', 'an offset, end, -N to keep the last N, or @TIME', parseOffsetSpec)
     .option('-p, --partition <LIST>', 'only these partitions: 0 or 0,2 or 0-3', parsePartitions)
     .addOption(yesOption())
     .action(async (name, flags) => (await import('./change.ts')).trimTopic(name, flags))

@@ -4,7 +4,7 @@
  */
 import { ConfigResourceTypes, ConfigSources, IncrementalAlterConfigOperationTypes } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
-import { type Cluster, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, paint, show, tableOf } from '../terminal/output.ts'
@@ -52,7 +52,7 @@ export async function configureTopic(name: string, flags: ConfigFlags): Promise<
   })
 }
 
-async function growTopic(cluster: Cluster, { name, partitions }: TopicFacts, count: number): Promise<void> {
+async function growTopic(cluster: ClusterConnection, { name, partitions }: TopicFacts, count: number): Promise<void> {
   await attempt(`add partitions to topic ${name}`, () => cluster.admin.createPartitions({ topics: [{ name, count }] }))
   note(`topic ${name}: ${counted(count, 'partition')} instead of ${partitions.length}`)
 }
@@ -84,7 +84,7 @@ async function refuseUnknown(names: readonly string[], known: readonly ShownConf
   }
 }
 
-async function configsOf(cluster: Cluster, name: string): Promise<ShownConfig[]> {
+async function configsOf(cluster: ClusterConnection, name: string): Promise<ShownConfig[]> {
   const [described] = await cluster.admin.describeConfigs({
     resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: name, configurationKeys: null }],
   })

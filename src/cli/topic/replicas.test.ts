@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { placeCopies } from './replicas.ts'
+import { placeReplicas } from './replicas.ts'
 
 const place = (replicas: readonly (readonly number[])[], nodes: readonly number[], count: number) =>
-  placeCopies(
+  placeReplicas(
     replicas.map((each, partition) => ({ partition, replicas: each })),
     nodes,
     count,

@@ -5,7 +5,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'
 import { withBroker } from '../client/broker-ask.ts'
-import type { Cluster, TopicFacts } from '../client/connection.ts'
+import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import { counted, note, printable } from '../terminal/output.ts'
 
@@ -24,7 +24,11 @@ const exitCodeOf: Readonly<Record<string, number>> = {
   UNKNOWN_TOPIC_OR_PARTITION: exitCodes.notFound,
 }
 
-export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change: ReplicaChange): Promise<void> {
+export async function replicateTopic(
+  cluster: ClusterConnection,
+  topic: TopicFacts,
+  change: ReplicaChange,
+): Promise<void> {
   const { name, partitions } = topic
   const { count, unassigns } = change
   const known = await allNodes(cluster.addresses)
@@ -67,7 +71,7 @@ export async function replicateTopic(cluster: Cluster, topic: TopicFacts, change
 }
 
 /** Returns null if no broker responds. The request is idempotent, so it may be sent to several addresses. */
-async function ask({ addresses }: Cluster, name: string, { count, unassigns }: ReplicaChange) {
+async function ask({ addresses }: ClusterConnection, name: string, { count, unassigns }: ReplicaChange) {
   const request = { name, replicationFactor: count ?? keepsFactor, unassigns }
   for (const address of addresses) {
     const asking = withBroker(address, broker => broker.ask(replicateTopicApi, 0, request), acceptMsMax)
@@ -79,12 +83,12 @@ async function ask({ addresses }: Cluster, name: string, { count, unassigns }: R
 
 /** Apache Kafka and older tidelog releases can change the replication factor only through a partition reassignment. */
 async function assignReplicas(
-  cluster: Cluster,
+  cluster: ClusterConnection,
   { name, partitions }: TopicFacts,
   nodes: readonly number[],
   count: number,
 ): Promise<void> {
-  const moves = placeCopies(partitions, nodes, count)
+  const moves = placeReplicas(partitions, nodes, count)
   if (moves.length === 0) return note(unchangedText(name, count))
   const wanted = moves.map(({ partition, replicas }) => ({ partitionIndex: partition, replicas }))
   await attempt(`change the replicas of topic ${name}`, () =>
@@ -108,7 +112,7 @@ const changedText = (name: string, count: number, partitions: number) =>
  * Computes assignments with `count` replicas, and returns those that change. Existing replicas are kept where possible,
  * leaders first. New replicas go to the nodes that have the fewest replicas of this topic.
  */
-export function placeCopies(partitions: readonly Placed[], nodes: readonly number[], count: number): Placed[] {
+export function placeReplicas(partitions: readonly Placed[], nodes: readonly number[], count: number): Placed[] {
   const load = new Map(nodes.map(node => [node, 0]))
   const add = (node: number) => load.set(node, (load.get(node) ?? 0) + 1)
   const kept = partitions.map(({ partition, replicas }) => ({ partition, replicas: replicas.slice(0, count) }))

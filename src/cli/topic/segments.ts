@@ -10,8 +10,8 @@
  * cell.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { findHttpDoor } from '../client/http-address.ts'
-import { askApi, isObject, refuseAnotherBroker } from '../client/http-api.ts'
+import { findHttpEndpoint } from '../client/http-address.ts'
+import { askApi, isObject, requireSameBroker } from '../client/http-api.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, HttpFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, type Json, paint, printable, show, timeText } from '../terminal/output.ts'
@@ -42,9 +42,9 @@ export interface Chain {
 }
 
 export async function showSegments(name: string, flags: BrokerFlags & HttpFlags & OutputFlags): Promise<void> {
-  const door = await findHttpDoor(flags)
+  const door = await findHttpEndpoint(flags)
   const { address } = door
-  await refuseAnotherBroker(door, flags)
+  await requireSameBroker(door, flags)
   const chains: Chain[] = []
   let after: string | null = null
   do {

@@ -2,7 +2,7 @@
 import { ConfigResourceTypes } from '@platformatic/kafka'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Address } from '../../platform/sockets/address.ts'
-import { type Cluster, offsetAt, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, offsetAt, type TopicFacts, withCluster } from '../client/connection.ts'
 import { leadersAt } from '../client/one-address.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -51,7 +51,7 @@ export async function listTopics(flags: BrokerFlags & OutputFlags & { readonly i
  * Counts each topic's records as the sum of end offset minus start offset over its partitions. Topics with a leaderless
  * partition are left out.
  */
-async function recordsOf(cluster: Cluster, topics: readonly TopicFacts[]): Promise<Map<string, number>> {
+async function recordsOf(cluster: ClusterConnection, topics: readonly TopicFacts[]): Promise<Map<string, number>> {
   const led = topics.filter(({ partitions }) => partitions.every(({ leader }) => leader >= 0))
   const questions = led.flatMap(({ name, partitions }) =>
     partitions.map(({ partition, leader }) => ({ topic: name, partition, leader })),
@@ -92,7 +92,7 @@ export async function describeTopic(name: string, flags: BrokerFlags & OutputFla
   })
 }
 
-async function shownPartitions(cluster: Cluster, topic: TopicFacts): Promise<ShownPartition[]> {
+async function shownPartitions(cluster: ClusterConnection, topic: TopicFacts): Promise<ShownPartition[]> {
   const led = { ...topic, partitions: topic.partitions.filter(({ leader }) => leader >= 0) }
   const ranges = await cluster.ranges(led)
   // A shared listener reports one broker as the leader of all partitions, so ask for the real leaders.
@@ -113,7 +113,7 @@ async function shownPartitions(cluster: Cluster, topic: TopicFacts): Promise<Sho
 }
 
 /** The topic's own config overrides. */
-async function overridesOf(cluster: Cluster, name: string): Promise<Record<string, string | null>> {
+async function overridesOf(cluster: ClusterConnection, name: string): Promise<Record<string, string | null>> {
   const [described] = await cluster.admin.describeConfigs({
     resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: name, configurationKeys: null }],
   })

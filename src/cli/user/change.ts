@@ -7,7 +7,7 @@ import type * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { mechanismNumbers, mechanismsByNumber } from '../../cluster/security-state.ts'
 import { iterationsOfNew, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
-import { type Cluster, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, show, tableOf } from '../terminal/output.ts'
@@ -86,7 +86,7 @@ export async function removeUsers(
   })
 }
 
-async function givePassword(cluster: Cluster, name: string, password: string): Promise<void> {
+async function givePassword(cluster: ClusterConnection, name: string, password: string): Promise<void> {
   const upsertions = scramMechanisms.map(async mechanism => {
     const how = { salt: randomBytes(saltBytes), iterations: iterationsOfNew }
     const saltedPassword = await saltPassword(mechanism, password, how)
@@ -95,14 +95,14 @@ async function givePassword(cluster: Cluster, name: string, password: string): P
   await cluster.call('AlterUserScramCredentials', null, [], await Promise.all(upsertions))
 }
 
-async function existing(cluster: Cluster, names: readonly string[]): Promise<UserRow[]> {
+async function existing(cluster: ClusterConnection, names: readonly string[]): Promise<UserRow[]> {
   const all = await usersOf(cluster)
   const missing = names.find(name => !all.some(user => user.name === name))
   if (missing !== undefined) throw new CliError(exitCodes.notFound, `there is no user ${missing}`)
   return all.filter(({ name }) => names.includes(name))
 }
 
-async function usersOf(cluster: Cluster): Promise<UserRow[]> {
+async function usersOf(cluster: ClusterConnection): Promise<UserRow[]> {
   type Answer = kafka.describeUserScramCredentialsV0.DescribeUserScramCredentialsResponse
   try {
     const { results } = await cluster.call<Answer>('DescribeUserScramCredentials', null, [])

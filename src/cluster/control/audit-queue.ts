@@ -19,7 +19,7 @@ export interface Budget {
  */
 export type Visit = (id: PartitionId, record: Partition, from: number) => { next: number; isWaiting: boolean }
 
-export class AuditQueue {
+export class SegmentAuditQueue {
   readonly #due = new Map<PartitionKey, PartitionId>()
   readonly #waiting = new Map<PartitionKey, PartitionId>()
   /**

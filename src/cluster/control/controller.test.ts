@@ -3,7 +3,7 @@ import { beforeEach, describe, it } from 'node:test'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import { dynamicConfigs, newestFeatureLevel } from '../commands.ts'
-import { lifeFrom } from '../lives.ts'
+import { beginGenerationCommand } from '../lives.ts'
 import type { Topic } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
 import { id, node, TestCluster } from '../testing/cluster.ts'
@@ -127,7 +127,7 @@ describe('recovery', () => {
     const { segment, partition } = topic()
     assert.deepEqual(run(1000), [])
     cluster.apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
-    cluster.apply(lifeFrom(cluster.metadata, 0, 0))
+    cluster.apply(beginGenerationCommand(cluster.metadata, 0, 0))
     assert.match(show(run(100)[0] as Order), new RegExp(`recover ${segment.id}`))
     assert.ok(cluster.partition(partition).leaderEpoch > segment.leaderEpoch)
   })

@@ -20,8 +20,8 @@ import type { NodeId, SegmentId, TopicId } from '../../base/ids.ts'
 import {
   ackQuorumOf,
   fenceQuorumOf,
-  isOfEarlierLife,
-  isStored,
+  isDiskless,
+  isOfEarlierGeneration,
   type Partition,
   type PartitionId,
   type PartitionKey,
@@ -38,9 +38,9 @@ import { loadOf } from '../node-load.ts'
 import { type Balancer, balance, createBalancer } from './balancer.ts'
 import type { Spaces } from './disk-relief.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
-import { addPlacement, type PlacementWish, placeNext } from './placement.ts'
+import { addPlacement, type PlacementRequest, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
-import type { Room } from './room.ts'
+import type { FreeSpace } from './room.ts'
 import type { ControllerSettings, Order, Round } from './round.ts'
 
 export const defaultControllerSettings: ControllerSettings = {
@@ -112,7 +112,7 @@ export interface ControlInput extends Spaces {
   /** Whether the node has announced a graceful shutdown and is handing over its partitions. */
   readonly isLeaving?: (nodeId: NodeId) => boolean
   /** The free disk space that each node reports. */
-  readonly roomOf?: (nodeId: NodeId) => Room
+  readonly roomOf?: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
 }
 
@@ -130,7 +130,7 @@ const isWelcome = ({ metadata, isStaying, roomOf, lacksStore = nobody }: Round, 
   metadata.nodes.get(nodeId)?.state === 'active'
 
 /** Places the next segment, using only nodes that are live and not shutting down. */
-function place(round: Round, wish: Pick<PlacementWish, 'partition' | 'reason' | 'preferred'>): Placement | null {
+function place(round: Round, wish: Pick<PlacementRequest, 'partition' | 'reason' | 'preferred'>): Placement | null {
   return placeNext({ ...round, isLive: round.isStaying, avoid: [], ...wish })
 }
 
@@ -217,7 +217,7 @@ function purge(controller: Controller, round: Round, topicId: TopicId): void {
 function look(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
   const segment = unsealed(record)
   if (segment === null) return openFirst(controller, round, id, record)
-  if (isStored(segment)) return lookAtStored(controller, round, id, record, segment)
+  if (isDiskless(segment)) return lookAtStored(controller, round, id, record, segment)
   if (needsRecovery(round, record, segment)) return recover(controller, round, id, record, segment)
   return grow(controller, round, id, record, segment)
 }
@@ -261,7 +261,7 @@ function mustMove({ metadata, roomOf }: Round, { assignment }: Partition, { writ
 /** A cheap filter. Most partitions need nothing, and a round runs only this check on them. */
 function needsAttention(round: Round, record: Partition): boolean {
   const segment = unsealed(record)
-  if (segment !== null && isStored(segment))
+  if (segment !== null && isDiskless(segment))
     return needsRecovery(round, record, segment) || mustMove(round, record, segment)
   // The topic has become diskless. Its writer rolls to a diskless segment without an order.
   if (segment !== null && record.config.flush === 'store') return needsRecovery(round, record, segment)
@@ -296,7 +296,7 @@ const hasCopy = ({ replicas }: Segment, id: NodeId) => replicas.some(({ nodeId }
 function needsRecovery({ metadata, isLive }: Round, record: Partition, segment: Segment): boolean {
   if (segment.state === 'sealing' || !isLive(segment.writer)) return true
   if (metadata.nodes.get(segment.writer)?.incarnation !== segment.writerIncarnation) return true
-  if (isOfEarlierLife(record, segment)) return true
+  if (isOfEarlierGeneration(record, segment)) return true
   let disks = 0
   for (const { nodeId, diskId } of segment.replicas) if (metadata.nodes.get(nodeId)?.diskId === diskId) disks++
   return disks < segment.ackQuorum
@@ -453,7 +453,7 @@ function leadBack(controller: Controller, round: Round): boolean {
       const segment = chain.at(-1)
       if (first === undefined || segment?.state !== 'open' || segment.writer === first) continue
       if (
-        !(hasCopy(segment, first) || isStored(segment)) ||
+        !(hasCopy(segment, first) || isDiskless(segment)) ||
         !isWelcome(round, first) ||
         !mayWrite(round.metadata.nodes.get(first))
       )

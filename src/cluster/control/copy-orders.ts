@@ -9,7 +9,7 @@ import { namedCopies } from '../commands.ts'
 import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
-import { DiskRelief } from './disk-relief.ts'
+import { FullDiskRelief } from './disk-relief.ts'
 import type { ControllerSettings, Round } from './round.ts'
 
 /**
@@ -70,13 +70,18 @@ export interface CopyOrders {
   lanes: { readonly free: Lane; readonly throttled: Lane }
   /** The copies in progress, at most one per segment. */
   readonly underWay: Map<SegmentId, Copying>
-  readonly relief: DiskRelief
+  readonly relief: FullDiskRelief
   /** When the repair of a missing replica last had to wait for other copies. */
   crowdedOutMs: number
 }
 
 export function createCopyOrders(): CopyOrders {
-  return { lanes: emptyLanes(), underWay: new Map(), relief: new DiskRelief(), crowdedOutMs: Number.NEGATIVE_INFINITY }
+  return {
+    lanes: emptyLanes(),
+    underWay: new Map(),
+    relief: new FullDiskRelief(),
+    crowdedOutMs: Number.NEGATIVE_INFINITY,
+  }
 }
 
 const emptyLanes = (): CopyOrders['lanes'] => ({
@@ -88,7 +93,7 @@ const emptyLanes = (): CopyOrders['lanes'] => ({
  * Drops copies that have timed out or whose target is down or has restarted, so that they are ordered again. Time spent
  * waiting for a throttle does not count.
  */
-export function dropHopeless({ underWay }: CopyOrders, settings: ControllerSettings, round: Round): void {
+export function dropStalledCopies({ underWay }: CopyOrders, settings: ControllerSettings, round: Round): void {
   const { metadata, isLive, nowMs } = round
   for (const [segment, copying] of underWay) {
     const { target, incarnation, bytes } = copying
@@ -130,7 +135,7 @@ export function sendOrder(round: Round, segment: SegmentId, copying: Copying): v
   round.orders.push({ do: 'order', to: target, event: { type: 'repair', partition, segment, sources } })
 }
 
-/** Orders the copy if one of the nodes in `able` (from `ableFor`) has a free slot. */
+/** Orders the copy if one of the nodes in `able` (from `eligibleTargets`) has a free slot. */
 export function copy(orders: CopyOrders, settings: ControllerSettings, round: Round, need: Need, able: NodeId[]): void {
   const { id, segment, sources, reason, from } = need
   const { nowMs, metadata } = round
@@ -170,7 +175,12 @@ export function receiversOf({ metadata, isLive, roomOf }: Round): NodeId[] {
 }
 
 /** The receivers that would satisfy the need, regardless of how busy they are. */
-export function ableFor({ relief }: CopyOrders, round: Round, receivers: readonly NodeId[], need: Need): NodeId[] {
+export function eligibleTargets(
+  { relief }: CopyOrders,
+  round: Round,
+  receivers: readonly NodeId[],
+  need: Need,
+): NodeId[] {
   const { id: partition, segment, sources, targets, reason, from } = need
   const { nodes } = round.metadata
   const others = receivers.filter(nodeId => !sources.includes(nodeId))

@@ -21,7 +21,7 @@ const shares = { begins: 0.85, ends: 0.8, receives: 0.75 }
 const settlesMs = 120_000
 const planMs = 1000
 
-export class DiskRelief {
+export class FullDiskRelief {
   /** A fingerprint that changes when different moves may have become possible. */
   facts = ''
   #shares = new Map<NodeId, number>()

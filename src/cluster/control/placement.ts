@@ -29,7 +29,7 @@ import {
 import { hasBrokerRole, mayStore, mayWrite } from '../eligibility.ts'
 import { type Metadata, machineOf } from '../metadata.ts'
 import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
-import { type Room, roomiest } from './room.ts'
+import { type FreeSpace, withMostFreeSpace } from './room.ts'
 
 /** A node that could become the writer or a replica. */
 interface Candidate extends Replica, NodeLoad {
@@ -50,14 +50,14 @@ export interface PlacementView {
   readonly metadata: Metadata
   readonly isLive: (nodeId: NodeId) => boolean
   /** A node's free disk space. If absent, all nodes have space. */
-  readonly roomOf?: (nodeId: NodeId) => Room
+  readonly roomOf?: (nodeId: NodeId) => FreeSpace
   /** Whether a node cannot reach the object store. If absent, all nodes can. */
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
   /** Overrides the metadata's loads, to include placements that were just made and are not committed yet. */
   readonly loads?: ReadonlyMap<NodeId, NodeLoad>
 }
 
-export interface PlacementWish extends PlacementView {
+export interface PlacementRequest extends PlacementView {
   readonly partition: PartitionId
   readonly avoid: readonly NodeId[]
   readonly reason: SealReason
@@ -66,7 +66,7 @@ export interface PlacementWish extends PlacementView {
 }
 
 /** Returns null if fewer eligible nodes are live than `min.insync.replicas`. */
-export function placeNext(wish: PlacementWish): Placement | null {
+export function placeNext(wish: PlacementRequest): Placement | null {
   const record = wish.metadata.partition(wish.partition)
   if (record === null) return null
   return place(wish, record, record.chain.at(-1) ?? null)
@@ -103,7 +103,7 @@ export function addPlacement(loads: LoadByNode, { replicas, writer }: Placement)
   addLoad(loads, writer, 1, 0)
 }
 
-function place(wish: PlacementWish, { config, assignment }: Wanted, current: Segment | null): Placement | null {
+function place(wish: PlacementRequest, { config, assignment }: Wanted, current: Segment | null): Placement | null {
   const live = candidatesOf(wish, assignment, current)
   if (config.flush === 'store') return placeStored(wish, live, assignment, current)
   const candidates = ableOf(
@@ -132,7 +132,7 @@ function place(wish: PlacementWish, { config, assignment }: Wanted, current: Seg
 
 /** A diskless segment has only a writer, which is listed as its single replica. */
 function placeStored(
-  wish: PlacementWish,
+  wish: PlacementRequest,
   live: Candidate[],
   assignment: readonly NodeId[],
   current: Segment | null,
@@ -147,7 +147,7 @@ function placeStored(
 
 /** Prefers nodes with free disk space, because a replica on a full disk would stall acknowledgements. */
 function ableOf({ roomOf }: PlacementView, live: Candidate[], needed: number): readonly Candidate[] {
-  return roomiest(live, ({ nodeId }) => roomOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
+  return withMostFreeSpace(live, ({ nodeId }) => roomOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
 }
 
 /** A node with both roles may be the writer only if it could also hold a replica. */
@@ -160,7 +160,7 @@ function writersOf(view: PlacementView, live: Candidate[], storing: readonly Can
 
 const isStorageOnly = ({ nodes }: Metadata, nodeId: NodeId) => nodes.has(nodeId) && !hasBrokerRole(nodes.get(nodeId))
 
-function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], current: Segment | null): Candidate[] {
+function candidatesOf(wish: PlacementRequest, assignment: readonly NodeId[], current: Segment | null): Candidate[] {
   const { metadata, isLive, avoid, partition } = wish
   const loads = wish.loads ?? metadata.loads
   const seed = seedOf(partitionKey(partition))
@@ -193,7 +193,7 @@ function candidatesOf(wish: PlacementWish, assignment: readonly NodeId[], curren
 
 function chooseWriter(
   candidates: readonly Candidate[],
-  wish: PlacementWish,
+  wish: PlacementRequest,
   assignment: readonly NodeId[],
   current: Segment | null,
 ): Candidate {

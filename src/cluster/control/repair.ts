@@ -13,27 +13,27 @@ import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import {
   hasChecksum,
   isArchived,
-  isStored,
+  isDiskless,
   needsNoReplica,
   type Partition,
   type PartitionId,
   type Replica,
   type Segment,
 } from '../../chain/segment.ts'
-import { completeCopies } from '../chain-changes.ts'
+import { completeReplicas } from '../chain-changes.ts'
 import type { Command } from '../commands.ts'
 import { compactingNode } from '../compacting-node.ts'
 import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
-import { AuditQueue, type Budget } from './audit-queue.ts'
+import { type Budget, SegmentAuditQueue } from './audit-queue.ts'
 import {
-  ableFor,
   type CopyOrders,
   copy,
   countLanes,
   createCopyOrders,
-  dropHopeless,
+  dropStalledCopies,
+  eligibleTargets,
   type Need,
   reasons,
   receiversOf,
@@ -54,7 +54,7 @@ const lastReplicaWaitsMs = 10_000
 const drainWaitsMs = 500
 
 export interface Repairs extends CopyOrders {
-  readonly queue: AuditQueue
+  readonly queue: SegmentAuditQueue
   /** For each segment, when the removal or salvage of a replica was last requested. */
   readonly removals: Map<SegmentId, number>
   /** Since when each absent node has been down. */
@@ -87,7 +87,7 @@ export function createRepairs(): Repairs {
   const timing = { retriedMs: Number.NEGATIVE_INFINITY, hasCopyEnded: false }
   return {
     ...createCopyOrders(),
-    queue: new AuditQueue(),
+    queue: new SegmentAuditQueue(),
     removals: new Map(),
     absences: new Map(),
     drains: new Map(),
@@ -107,7 +107,7 @@ export function repair(repairs: Repairs, settings: ControllerSettings, round: Ro
   if (queue.isEmpty && underWay.size === 0 && !repairs.hasCopyEnded) return
   const audit = beginAudit(repairs, settings, round)
   const before = underWay.size
-  dropHopeless(repairs, settings, round)
+  dropStalledCopies(repairs, settings, round)
   followCopies(audit)
   repairs.hasCopyEnded ||= underWay.size < before
   if (repairs.hasCopyEnded && queue.isEmpty) retryWaiting(repairs, nowMs)
@@ -213,10 +213,10 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
   for (; next < record.chain.length && budget.work > 0; next++) {
     const segment = record.chain[next] as Segment
     budget.work--
-    if (segment.end === null || isStored(segment)) continue
+    if (segment.end === null || isDiskless(segment)) continue
     if (
       segment.state !== 'deleting' &&
-      (needsNoReplica(segment) || isStored(segment) || isWhole(audit, segment, record))
+      (needsNoReplica(segment) || isDiskless(segment) || isWhole(audit, segment, record))
     )
       continue
     budget.work -= workOfOthers
@@ -226,7 +226,7 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
       const sources = need?.sources ?? sourcesOf(round, segment)
       const hasSurplus = sources.length >= wanted && segment.replicas.length > wanted
       if (need !== null) isWaiting = queueCopy(audit, need) || isWaiting
-      else if (completeCopies(segment, round.metadata) === 0) salvage(repairs, round, id, segment)
+      else if (completeReplicas(segment, round.metadata) === 0) salvage(repairs, round, id, segment)
       else if (hasSurplus && removals >= removalsMax) isWaiting = true
       else if (hasSurplus && removeSurplus(audit, id, { ...record, version: record.version + removals }, segment)) {
         removals++
@@ -239,7 +239,7 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
 
 /** Returns false if no node can take the replica. That stays so until a node changes. */
 function queueCopy({ repairs, round, receivers, needs }: Audit, need: Need): boolean {
-  const able = ableFor(repairs, round, receivers, need)
+  const able = eligibleTargets(repairs, round, receivers, need)
   if (able.length === 0 && (hasChecksum(need.segment) || need.from !== undefined)) return false
   needs.push({ need, able })
   return true

@@ -4,13 +4,17 @@
  * `lasting`: the disk has free space. `none`: it is full. `passing`: it has space now but was full recently. Retention
  * frees a little space on a nearly full disk now and then, and replicas placed there would soon have to move again.
  */
-export type Room = 'lasting' | 'passing' | 'none'
+export type FreeSpace = 'lasting' | 'passing' | 'none'
 
 /**
  * Returns the nodes with the best class of free space if there are `enough` of them, and otherwise also those of the
  * next classes.
  */
-export function roomiest<Node>(nodes: readonly Node[], roomOf: (node: Node) => Room, enough: number): readonly Node[] {
+export function withMostFreeSpace<Node>(
+  nodes: readonly Node[],
+  roomOf: (node: Node) => FreeSpace,
+  enough: number,
+): readonly Node[] {
   const lasting = nodes.filter(node => roomOf(node) === 'lasting')
   if (lasting.length >= enough) return lasting
   const withRoom = nodes.filter(node => roomOf(node) !== 'none')

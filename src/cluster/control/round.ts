@@ -5,7 +5,7 @@ import type { Command } from '../commands.ts'
 import type { Metadata } from '../metadata.ts'
 import type { LoadByNode } from '../node-load.ts'
 import type { Spaces } from './disk-relief.ts'
-import type { Room } from './room.ts'
+import type { FreeSpace } from './room.ts'
 
 export interface ControllerSettings {
   /** An order or proposal that has had no effect is repeated after this time. */
@@ -50,7 +50,7 @@ export interface Round extends Spaces {
   readonly isLive: (nodeId: NodeId) => boolean
   /** Whether the node is live and not shutting down, so that it may be given new work. */
   readonly isStaying: (nodeId: NodeId) => boolean
-  readonly roomOf: (nodeId: NodeId) => Room
+  readonly roomOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
   /** The number of storing nodes that are live, are not shutting down, and have free disk space. */
   readonly withRoom: number

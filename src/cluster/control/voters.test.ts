@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import { changed, type Membership, majorityOf } from '../../raft/membership.ts'
+import { applyMembershipChange, type Membership, majorityOf } from '../../raft/membership.ts'
 import { elastic } from '../commands.ts'
 import type { Node } from '../metadata.ts'
 import { disk, node, TestCluster } from '../testing/cluster.ts'
@@ -63,7 +63,7 @@ class Quorum {
       }
       const [change] = step.choices
       if (change === undefined) break
-      this.membership = changed(this.membership, change) as Membership
+      this.membership = applyMembershipChange(this.membership, change) as Membership
       steps.push(`${change.kind} ${change.member.nodeId}`)
       assert.ok(this.voters.includes(this.leader), `the leader votes: ${steps}`)
       assert.ok((this.voters as NodeId[]).filter(isLive).length >= majorityOf(this.membership), `a majority: ${steps}`)

@@ -9,7 +9,13 @@
  * better. So the changes terminate, and a new controller can continue from any intermediate state.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { type Membership, type MembershipChange, majorityOf, type Seat, seatOf } from '../../raft/membership.ts'
+import {
+  type Membership,
+  type MembershipChange,
+  type MemberWithRole,
+  majorityOf,
+  membershipEntryOf,
+} from '../../raft/membership.ts'
 import { elastic } from '../commands.ts'
 import { mayStore, mayVote } from '../eligibility.ts'
 import { type Metadata, machineOf, type Node } from '../metadata.ts'
@@ -55,7 +61,7 @@ export function nextQuorumStep(view: QuorumView): QuorumStep {
 }
 
 /** Whether the member's node was removed, is lost, or now has another disk. */
-function isGone({ nodes, removedNodes }: Records, { nodeId, diskId }: Seat): boolean {
+function isGone({ nodes, removedNodes }: Records, { nodeId, diskId }: MemberWithRole): boolean {
   const node = nodes.get(nodeId)
   return node === undefined ? removedNodes.has(nodeId) : node.diskId !== diskId
 }
@@ -70,7 +76,7 @@ function successorsOf({ membership, metadata, leader, isLive }: QuorumView): Nod
   return (staying.length > 0 ? staying : live).map(({ nodeId }) => nodeId)
 }
 
-interface Candidate extends Seat {
+interface Candidate extends MemberWithRole {
   readonly isLive: boolean
   readonly rack: string
   readonly machine: string
@@ -144,7 +150,11 @@ function preferredOf(metadata: Records, able: readonly Node[]): Node[] {
   return storing
 }
 
-function candidateOf({ metadata, isLive, isAbsent }: QuorumView, seat: Seat, preferred: readonly Node[]): Candidate {
+function candidateOf(
+  { metadata, isLive, isAbsent }: QuorumView,
+  seat: MemberWithRole,
+  preferred: readonly Node[],
+): Candidate {
   const { nodeId, diskId, role } = seat
   const node = metadata.nodes.get(nodeId)
   const unfit = !mayVote(node) ? costs.draining : preferred.includes(node as Node) ? 0 : costs.notPreferred
@@ -189,7 +199,7 @@ function demoteOne(view: QuorumView, voters: readonly Candidate[]): QuorumStep {
 /** Whether a node has its proper role in the quorum: it is a voter, or it is a learner and there are enough voters. */
 export function isSeated(metadata: Records, membership: Membership, nodeId: NodeId): boolean {
   const node = metadata.nodes.get(nodeId)
-  const seat = node === undefined ? null : seatOf(membership, { nodeId, diskId: node.diskId })
+  const seat = node === undefined ? null : membershipEntryOf(membership, { nodeId, diskId: node.diskId })
   if (seat?.role !== 'learner') return seat !== null
   if (metadata.featureLevel < elastic) return false
   const voters = membership.filter(one => one.role === 'voter' && !isGone(metadata, one))

@@ -2,12 +2,12 @@
 import type { NewSession, SessionInfo } from '../../server/http/access/types.ts'
 import { get, post, refresh } from '../core/api.ts'
 import { sessionToken, setSession, setSessionToken } from '../core/session.ts'
-import { Store } from '../core/store.ts'
+import { ObservableStore } from '../core/store.ts'
 
 /** The node's latest report of this browser's session. */
-export const sessionInfo = new Store<SessionInfo | null>(null)
+export const sessionInfo = new ObservableStore<SessionInfo | null>(null)
 /** Whether the last session ended without a logout. */
-export const hasExpired = new Store(false)
+export const hasExpired = new ObservableStore(false)
 
 export async function loadSession(signal: AbortSignal): Promise<SessionInfo> {
   const sent = sessionToken()

@@ -2,7 +2,7 @@
  * The console's router. Its state is in the URL fragment: `#/topics/orders/records?q=late`. The server therefore serves
  * a single page, links work behind a proxy's path prefix, and search terms stay out of access logs.
  */
-import { Store, useStore } from './store.ts'
+import { ObservableStore, useStore } from './store.ts'
 
 export interface Place {
   /** The path segments, URL-decoded. */
@@ -14,7 +14,7 @@ export interface Place {
 export type Query = Readonly<Record<string, string | number | boolean | null | undefined>>
 export type Params = Readonly<Record<string, string>>
 
-export const place = new Store(parse(location.hash))
+export const place = new ObservableStore(parse(location.hash))
 addEventListener('hashchange', () => place.set(parse(location.hash)))
 
 export const usePlace = (): Place => useStore(place)

@@ -1,5 +1,5 @@
 /** The console's current user, and whether that user may make changes. */
-import { Store, useStore } from './store.ts'
+import { ObservableStore, useStore } from './store.ts'
 
 export interface Session {
   /** Null if the user is not authenticated. */
@@ -8,7 +8,7 @@ export interface Session {
   readonly readOnlyReason: string | null
 }
 
-const session = new Store<Session>({ user: null, readOnlyReason: null })
+const session = new ObservableStore<Session>({ user: null, readOnlyReason: null })
 
 export const setSession = (value: Session): void => session.set(value)
 export const useSession = (): Session => useStore(session)

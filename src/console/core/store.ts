@@ -1,7 +1,7 @@
 /** An observable value outside the component tree, to which components can subscribe. */
 import { useLayoutEffect, useState } from 'preact/hooks'
 
-export class Store<T> {
+export class ObservableStore<T> {
   #value: T
   readonly #listeners = new Set<() => void>()
 
@@ -26,7 +26,7 @@ export class Store<T> {
   }
 }
 
-export function useStore<T>(store: Store<T>): T {
+export function useStore<T>(store: ObservableStore<T>): T {
   const [, setSeen] = useState(() => store.value)
   useLayoutEffect(() => {
     const update = () => setSeen(() => store.value)

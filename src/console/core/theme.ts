@@ -1,5 +1,5 @@
 /** The dark or light theme. It follows the system until the user chooses the other one. */
-import { Store } from './store.ts'
+import { ObservableStore } from './store.ts'
 
 export type Theme = 'light' | 'dark'
 
@@ -7,7 +7,7 @@ const key = 'tidelog.theme'
 const prefersDark = matchMedia('(prefers-color-scheme: dark)')
 const ofSystem = (): Theme => (prefersDark.matches ? 'dark' : 'light')
 
-export const theme = new Store<Theme>(ofSystem())
+export const theme = new ObservableStore<Theme>(ofSystem())
 
 export function applyTheme(): void {
   const update = () => show(stored() ?? ofSystem())

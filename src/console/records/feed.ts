@@ -5,7 +5,7 @@
  */
 import type { PageGap, PageRecord, PageSide, RecordsPage } from '../../broker/gateway/browse/types.ts'
 import { type ApiProblem, apiPath, get, problemOf } from '../core/api.ts'
-import { Store } from '../core/store.ts'
+import { ObservableStore } from '../core/store.ts'
 import { type Direction, type Filter, orderOf } from './filter.ts'
 
 const pageRecords = 50
@@ -42,8 +42,8 @@ export function sideOf({ chunks }: FeedState, direction: Direction): PageSide | 
   return direction === 'older' ? chunks.at(-1)?.older : chunks[0]?.newer
 }
 
-export class Feed {
-  readonly state = new Store<FeedState>({ ...fresh, chunks: [] })
+export class RecordFeed {
+  readonly state = new ObservableStore<FeedState>({ ...fresh, chunks: [] })
   /** Pauses the live view, for example while the user reads a record. */
   isHeld = false
   readonly #filter: Filter

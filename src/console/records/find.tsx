@@ -16,7 +16,7 @@ import { Text } from '../ui/text.tsx'
 import { SearchControls } from './controls.tsx'
 import { filterIn, idOf } from './filter.ts'
 import { RecordList } from './list.tsx'
-import { SearchAll, type TopicSearch } from './search-all.ts'
+import { AllTopicsSearch, type TopicSearch } from './search-all.ts'
 
 const label = 'Find a record by its text'
 
@@ -46,7 +46,7 @@ export function SearchScreen() {
 }
 
 function Results({ search, inUrl }: { readonly search: Query; readonly inUrl: Query }) {
-  const all = useMemo(() => new SearchAll(search), [])
+  const all = useMemo(() => new AllTopicsSearch(search), [])
   useEffect(() => {
     all.run()
     return () => all.stop()

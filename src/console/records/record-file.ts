@@ -26,7 +26,7 @@ export interface RecordFile {
   readonly problem: string | null
 }
 
-class FileProblem extends Error {}
+class RecordFileError extends Error {}
 
 /** How many lines are used to detect the format. Enough for a first record that a tool has pretty-printed. */
 const headLines = 12
@@ -38,15 +38,17 @@ export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): Re
     if (format === 'whole') return { format, records: [wholeRecord(bytes)], notes: [], problem: null }
     const lines = linesOf(textOf(bytes))
     const [first] = lines.filled
-    if (first === undefined) throw new FileProblem('The file has no lines.')
+    if (first === undefined) throw new RecordFileError('The file has no lines.')
     if (/^"?topic"?[,;]"?partition"?[,;]"?offset"?[,;]/.test(first.text) && chosen !== 'lines') {
-      throw new FileProblem('This is a CSV export, which does not keep every byte. Export the records as JSON lines.')
+      throw new RecordFileError(
+        'This is a CSV export, which does not keep every byte. Export the records as JSON lines.',
+      )
     }
     const head = lines.filled.slice(0, headLines).map(({ text }) => text)
     if (chosen === null && isExported(head.join())) format = 'records'
     return { format, problem: null, ...(format === 'lines' ? valuesOf(lines) : recordsOf(lines)) }
   } catch (error) {
-    if (!(error instanceof FileProblem)) throw error
+    if (!(error instanceof RecordFileError)) throw error
     return { format, records: [], notes: [], problem: error.message }
   }
 }
@@ -61,7 +63,7 @@ const saveAsUtf8 = 'Save it as UTF-8, or produce the whole file as one value.'
 
 function textOf(bytes: Uint8Array): string {
   const head = String.fromCharCode(...bytes.subarray(0, 4))
-  if (/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/.test(head)) throw new FileProblem(`The file is UTF-32. ${saveAsUtf8}`)
+  if (/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/.test(head)) throw new RecordFileError(`The file is UTF-32. ${saveAsUtf8}`)
   // Without a byte order mark, UTF-16 is recognized by a zero byte in each of the first characters.
   const isLittle = /^(?:\xff\xfe|[^\0]\0[^\0]\0|[^\0]\0$)/.test(head)
   const encoding = isLittle ? 'utf-16le' : /^(?:\xfe\xff|\0[^\0]\0[^\0]|\0[^\0]$)/.test(head) ? 'utf-16be' : 'utf-8'
@@ -69,15 +71,16 @@ function textOf(bytes: Uint8Array): string {
   try {
     text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    if (encoding !== 'utf-8') throw new FileProblem(`The file begins as UTF-16, but is not valid UTF-16. ${saveAsUtf8}`)
+    if (encoding !== 'utf-8')
+      throw new RecordFileError(`The file begins as UTF-16, but is not valid UTF-16. ${saveAsUtf8}`)
     const lossy = new TextDecoder().decode(bytes)
     const line = lineAt(lossy, lossy.indexOf('\ufffd'))
-    throw new FileProblem(
+    throw new RecordFileError(
       `Line ${line} is not UTF-8: the file is binary, or has an encoding such as Windows-1252. ${saveAsUtf8}`,
     )
   }
   if (text.includes('\0')) {
-    throw new FileProblem(
+    throw new RecordFileError(
       `Line ${lineAt(text, text.indexOf('\0'))} has a zero byte, so the file is not text. ${saveAsUtf8}`,
     )
   }
@@ -140,7 +143,7 @@ function recordsOf({ filled }: Lines) {
   const records: FileRecord[] = []
   let [uncommitted, unreadable] = [0, 0]
   for (const { line, text } of filled) {
-    const wrong = (what: string) => new FileProblem(`Line ${line} ${what}.`)
+    const wrong = (what: string) => new RecordFileError(`Line ${line} ${what}.`)
     const fields = objectIn(text.trim(), wrong)
     const { transaction = 'committed', problem, headers = [], partition, timestampMs } = fields
     if (problem !== undefined) unreadable++
@@ -172,7 +175,7 @@ function recordsOf({ filled }: Lines) {
   return { records, notes }
 }
 
-type Wrong = (what: string) => FileProblem
+type Wrong = (what: string) => RecordFileError
 
 function objectIn(text: string, wrong: Wrong): Fields {
   let fields: unknown

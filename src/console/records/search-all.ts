@@ -5,7 +5,7 @@
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import { type ApiProblem, get, problemOf } from '../core/api.ts'
 import type { Query } from '../core/router.ts'
-import { Store } from '../core/store.ts'
+import { ObservableStore } from '../core/store.ts'
 import { getPage } from './feed.ts'
 
 const matchesPerTopic = 5
@@ -36,8 +36,8 @@ interface TopicList {
   readonly next: string | null
 }
 
-export class SearchAll {
-  readonly state = new Store<SearchState>({ topics: null, scanned: 0, isRunning: true, problem: null })
+export class AllTopicsSearch {
+  readonly state = new ObservableStore<SearchState>({ topics: null, scanned: 0, isRunning: true, problem: null })
   readonly #search: Query
   #work = new AbortController()
 

@@ -1,10 +1,10 @@
 /** Short confirmations that disappear automatically. Errors are not shown here, but next to the action that failed. */
-import { Store, useStore } from '../core/store.ts'
+import { ObservableStore, useStore } from '../core/store.ts'
 import { Icon } from './icon.tsx'
 import { Text } from './text.tsx'
 
 const shownMs = 5_000
-const toasts = new Store<readonly { readonly id: number; readonly text: string }[]>([])
+const toasts = new ObservableStore<readonly { readonly id: number; readonly text: string }[]>([])
 let lastId = 0
 
 export function toast(text: string): void {

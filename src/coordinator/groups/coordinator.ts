@@ -16,15 +16,15 @@ import type { Storage, Topic, TransactionMarker } from '../../engine/api/storage
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { OpenRequests } from '../state/open-requests.ts'
-import { StateLog } from '../state/state-log.ts'
-import { type Refusal, StateHome } from '../state/topic-manager.ts'
-import type { DeleteAnswer, GroupAnswer, GroupEvent } from './classic/events.ts'
+import { PendingRequests } from '../state/open-requests.ts'
+import { CoordinatorStateLog } from '../state/state-log.ts'
+import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
+import type { DeleteResponse, GroupEvent, GroupResponse } from './classic/events.ts'
 import { stepGroup } from './classic/group.ts'
 import { takeOver, whyNotOfKind } from './classic/other-kinds.ts'
 import { describe, type FirstOffsets, fetchOffsets, firstOffsets, listed, view } from './classic/queries.ts'
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
-import { startTurn } from './classic/step-context.ts'
+import { startStep } from './classic/step-context.ts'
 import { decodeRecord } from './kinds.ts'
 import { retryGroupPrefix } from './model/internal-groups.ts'
 import {
@@ -37,28 +37,28 @@ import {
 } from './model/membership.ts'
 import { encodeGroupRecord } from './model/offsets-format.ts'
 import type {
-  CommitAnswer,
+  ClassicHeartbeatResult,
   CommitRequest,
-  DeleteOffsetsAnswer,
+  DeleteOffsetsResult,
   DescribedGroup,
-  FetchOffsetsAnswer,
   FetchOffsetsRequest,
-  HeartbeatAnswer,
+  FetchOffsetsResult,
   HeartbeatRequest,
-  JoinAnswer,
   JoinRequest,
-  LeaveAnswer,
+  JoinResult,
   LeaveRequest,
+  LeaveResult,
   ListedGroup,
+  OffsetCommitResult,
   StageRequest,
-  SyncAnswer,
   SyncRequest,
+  SyncResult,
   TopicPartition,
 } from './model/requests.ts'
-import { settingBack } from './restored-offsets.ts'
-import { type Happening, Part } from './shard.ts'
+import { restoredOffsetAdjuster } from './restored-offsets.ts'
+import { GroupShard, type UntimedGroupEvent } from './shard.ts'
 
-export interface CoordinatorParts {
+export interface CoordinatorDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly random: Random
@@ -107,11 +107,11 @@ const boundsDefault: CoordinatorBounds = {
 const forgetTopicsMs = 1_000
 
 export class GroupCoordinator implements AsyncDisposable {
-  readonly #parts: CoordinatorParts
+  readonly #parts: CoordinatorDeps
   readonly #settings: GroupSettings
   readonly #bounds: CoordinatorBounds
-  readonly #requests: OpenRequests<GroupAnswer>
-  readonly #home: StateHome<Part>
+  readonly #requests: PendingRequests<GroupResponse>
+  readonly #home: StateTopicManager<GroupShard>
   /** The topics at the last check, kept to detect deletions. */
   #topics: readonly Topic[]
   #forgetTimer: Timer | null = null
@@ -119,9 +119,9 @@ export class GroupCoordinator implements AsyncDisposable {
   #closing: Promise<void> | null = null
 
   /** Starts loading the partitions of `__consumer_offsets` that this node leads, if the topic exists. */
-  constructor(parts: CoordinatorParts) {
+  constructor(parts: CoordinatorDeps) {
     this.#parts = parts
-    this.#requests = new OpenRequests(error => parts.onFatal?.(error))
+    this.#requests = new PendingRequests(error => parts.onFatal?.(error))
     this.#settings = groupSettings(parts.configs)
     this.#bounds = { ...boundsDefault, ...parts.bounds }
     this.#topics = parts.storage.topics()
@@ -180,7 +180,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return this.#home.coordinatorOf(groupId)
   }
 
-  async join(request: JoinRequest): Promise<JoinAnswer> {
+  async join(request: JoinRequest): Promise<JoinResult> {
     const { groupId, memberId } = request
     // Copy the metadata: the member outlives the request, whose buffers are views of the connection's receive buffer.
     const protocols = request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) }))
@@ -203,7 +203,7 @@ export class GroupCoordinator implements AsyncDisposable {
     return unwrap(await answer, error => refusedJoin(memberId, error))
   }
 
-  async sync(request: SyncRequest): Promise<SyncAnswer> {
+  async sync(request: SyncRequest): Promise<SyncResult> {
     const assignments = request.assignments.map(({ memberId, assignment }) => ({
       memberId,
       assignment: Buffer.from(assignment),
@@ -218,18 +218,18 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** As in Kafka, a heartbeat succeeds while the group's partition is loading, so the member is not disturbed. */
-  async heartbeat(request: HeartbeatRequest): Promise<HeartbeatAnswer> {
+  async heartbeat(request: HeartbeatRequest): Promise<ClassicHeartbeatResult> {
     const part = this.#home.current(await this.#part(request.groupId, false))
     if (typeof part === 'string') return { error: part === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : part }
-    const ask = (number: number): Happening => ({ do: 'heartbeat', request: number, heartbeat: request })
-    return (await this.#ask(part, request.groupId, ask)) as HeartbeatAnswer
+    const ask = (number: number): UntimedGroupEvent => ({ do: 'heartbeat', request: number, heartbeat: request })
+    return (await this.#ask(part, request.groupId, ask)) as ClassicHeartbeatResult
   }
 
-  async leave(request: LeaveRequest): Promise<LeaveAnswer> {
+  async leave(request: LeaveRequest): Promise<LeaveResult> {
     const part = this.#home.current(await this.#part(request.groupId, false))
     if (typeof part === 'string') return { error: part, members: [] }
-    const ask = (number: number): Happening => ({ do: 'leave', request: number, leave: request })
-    return unwrap<LeaveAnswer>(await this.#ask(part, request.groupId, ask), error => ({ error, members: [] }))
+    const ask = (number: number): UntimedGroupEvent => ({ do: 'leave', request: number, leave: request })
+    return unwrap<LeaveResult>(await this.#ask(part, request.groupId, ask), error => ({ error, members: [] }))
   }
 
   /** Handles a request to a consumer, share or streams group. */
@@ -259,7 +259,7 @@ export class GroupCoordinator implements AsyncDisposable {
     if (typeof part === 'string') return refusal(part)
     const group = this.#look(part, groupId)
     if (group.membership?.type === kind.type) return null
-    const problem = takeOver(startTurn(group, momentOf(this.#parts.clock)), kind.create(groupId, this.#parts))
+    const problem = takeOver(startStep(group, momentOf(this.#parts.clock)), kind.create(groupId, this.#parts))
     return problem === null ? null : refusal('GROUP_ID_NOT_FOUND', problem)
   }
 
@@ -297,7 +297,7 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** Resolves when the offsets are durable. */
-  async commit(request: CommitRequest): Promise<CommitAnswer> {
+  async commit(request: CommitRequest): Promise<OffsetCommitResult> {
     const { groupId } = request
     return this.#commit(this.#home.current(await this.#part(groupId, true)), request)
   }
@@ -307,7 +307,10 @@ export class GroupCoordinator implements AsyncDisposable {
    * group's partition has no record of the transaction yet, `verify` first checks with the transaction coordinator that
    * the partition belongs to it. Otherwise a late request would stage offsets that no marker ever ends.
    */
-  async stage(request: StageRequest, verify: (partition: number) => Promise<KafkaErrorName>): Promise<CommitAnswer> {
+  async stage(
+    request: StageRequest,
+    verify: (partition: number) => Promise<KafkaErrorName>,
+  ): Promise<OffsetCommitResult> {
     const { groupId, producer } = request
     const part = this.#home.current(await this.#part(groupId, true))
     if (part === null || typeof part === 'string') return refusedCommit(request, part ?? 'COORDINATOR_NOT_AVAILABLE')
@@ -320,7 +323,7 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** Delivers the commit to the group before the first `await`. */
-  async #commit(part: Part | null | Refusal, request: CommitRequest): Promise<CommitAnswer> {
+  async #commit(part: GroupShard | null | Refusal, request: CommitRequest): Promise<OffsetCommitResult> {
     const { groupId } = request
     if (typeof part === 'string') return refusedCommit(request, part)
     if (this.#isCrowded(part, groupId)) return refusedCommit(request, 'COORDINATOR_NOT_AVAILABLE')
@@ -328,14 +331,14 @@ export class GroupCoordinator implements AsyncDisposable {
     // An offset committed for that topic now would never be removed.
     const isThere = request.offsets.map(({ topic, topicId }) => !this.#isTopicGone(topic, topicId))
     const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]) }
-    const ask = (number: number): Happening => ({ do: 'commit', request: number, commit })
-    const { errors } = (await this.#ask(part, groupId, ask)) as CommitAnswer
+    const ask = (number: number): UntimedGroupEvent => ({ do: 'commit', request: number, commit })
+    const { errors } = (await this.#ask(part, groupId, ask)) as OffsetCommitResult
     const outcomes = errors.values()
     return { errors: isThere.map(there => (there ? outcomes.next().value! : 'UNKNOWN_TOPIC_OR_PARTITION')) }
   }
 
   /** Returns only durable offsets. */
-  async fetchOffsets(request: FetchOffsetsRequest): Promise<FetchOffsetsAnswer> {
+  async fetchOffsets(request: FetchOffsetsRequest): Promise<FetchOffsetsResult> {
     const { groupId, partitions, requireStable } = request
     const part = this.#home.current(await this.#part(groupId, false))
     if (typeof part === 'string') return { error: part, partitions: [] }
@@ -385,17 +388,17 @@ export class GroupCoordinator implements AsyncDisposable {
     return { error, groups: groups.filter(group => group !== null).filter(isVisible) }
   }
 
-  async deleteGroup(groupId: string): Promise<DeleteAnswer> {
+  async deleteGroup(groupId: string): Promise<DeleteResponse> {
     const part = this.#home.current(await this.#part(groupId, false))
     if (typeof part === 'string') return { error: part }
-    return (await this.#ask(part, groupId, number => ({ do: 'delete', request: number }))) as DeleteAnswer
+    return (await this.#ask(part, groupId, number => ({ do: 'delete', request: number }))) as DeleteResponse
   }
 
-  async deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<DeleteOffsetsAnswer> {
+  async deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<DeleteOffsetsResult> {
     const part = this.#home.current(await this.#part(groupId, false))
     if (typeof part === 'string') return { error: part, partitions: [] }
     const answer = this.#ask(part, groupId, number => ({ do: 'deleteOffsets', request: number, partitions }))
-    return (await answer) as DeleteOffsetsAnswer
+    return (await answer) as DeleteOffsetsResult
   }
 
   /**
@@ -424,7 +427,7 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** The loaded shard that holds the group. Null if `__consumer_offsets` does not exist and `makesTopic` is false. */
-  async #part(groupId: string, makesTopic: boolean): Promise<Part | null | Refusal> {
+  async #part(groupId: string, makesTopic: boolean): Promise<GroupShard | null | Refusal> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'COORDINATOR_NOT_AVAILABLE'
     const part = await this.#home.find(groupId, makesTopic)
@@ -453,10 +456,10 @@ export class GroupCoordinator implements AsyncDisposable {
     }
   }
 
-  #newHome(): StateHome<Part> {
+  #newHome(): StateTopicManager<GroupShard> {
     const { storage, clock, configs } = this.#parts
     const { settings } = configs
-    return new StateHome({
+    return new StateTopicManager({
       storage,
       clock,
       topicName: offsetsTopicName,
@@ -477,15 +480,15 @@ export class GroupCoordinator implements AsyncDisposable {
     })
   }
 
-  #newPart(topic: Topic, index: number, isOurs: () => boolean): Part {
+  #newPart(topic: Topic, index: number, isOurs: () => boolean): GroupShard {
     const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#parts
     const fail = (error: unknown) => this.#requests.fail(error)
-    return new Part({
+    return new GroupShard({
       clock,
       settings: this.#settings,
       kindParts: this.#parts,
       log: (live, staged) =>
-        new StateLog({
+        new CoordinatorStateLog({
           name: `${offsetsTopicName}-${index}`,
           store: topic.partitions[index] as Topic['partitions'][number],
           clock,
@@ -498,7 +501,7 @@ export class GroupCoordinator implements AsyncDisposable {
           live,
           staged,
           lossMeans: 'groups may resume at older offsets than they committed',
-          setBack: settingBack(storage, { topicId: topic.id, index }),
+          setBack: restoredOffsetAdjuster(storage, { topicId: topic.id, index }),
           whenStored: () => storage.history.whenStored({ topicId: topic.id, index }),
           report: onReport,
           fail,
@@ -516,7 +519,7 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** Whether a new group must be refused because too many groups exist only in memory (`fleetingMax`). */
-  #isCrowded(part: Part | null, groupId: string): boolean {
+  #isCrowded(part: GroupShard | null, groupId: string): boolean {
     if (part === null || part.has(groupId)) return false
     const fleeting = this.#home.all().reduce((sum, each) => sum + each.fleeting, 0)
     return fleeting >= this.#bounds.fleetingMax
@@ -527,21 +530,21 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /** If `part` is null, no group exists at all, and the request is run against an empty placeholder group. */
-  #ask(part: Part | null, groupId: string, ask: (request: number) => Happening): Promise<GroupAnswer> {
+  #ask(part: GroupShard | null, groupId: string, ask: (request: number) => UntimedGroupEvent): Promise<GroupResponse> {
     return this.#requests.ask(request => {
       if (part === null) this.#askNobody(groupId, ask(request))
       else part.tell(groupId, ask(request))
     })
   }
 
-  #askNobody(groupId: string, happening: Happening): void {
+  #askNobody(groupId: string, happening: UntimedGroupEvent): void {
     const { clock } = this.#parts
     for (const effect of stepGroup(this.#noGroup(groupId), { at: momentOf(clock), ...happening } as GroupEvent)) {
       if (effect.do === 'answer') this.#requests.answer(effect.request, effect.answer)
     }
   }
 
-  #look(part: Part | null, groupId: string): Group {
+  #look(part: GroupShard | null, groupId: string): Group {
     return part === null ? this.#noGroup(groupId) : part.look(groupId)
   }
 
@@ -577,20 +580,20 @@ function groupSettings({ settings }: BrokerConfigs): GroupSettings {
 }
 
 /** Extracts the response to a classic request, which a group of another kind may have produced. */
-function unwrap<A extends object>(answer: GroupAnswer, refused: (error: KafkaErrorName) => A): A {
+function unwrap<A extends object>(answer: GroupResponse, refused: (error: KafkaErrorName) => A): A {
   const response = ('response' in answer ? answer.response : answer) as A | Refused
   return isRefused(response) ? refused(response.error) : response
 }
 
-function refusedSync(error: KafkaErrorName): SyncAnswer {
+function refusedSync(error: KafkaErrorName): SyncResult {
   return { error, protocolType: null, protocol: null, assignment: noBytes }
 }
 
-function refusedJoin(memberId: string, error: KafkaErrorName): JoinAnswer {
+function refusedJoin(memberId: string, error: KafkaErrorName): JoinResult {
   const nothing = { protocolType: null, protocol: null, leader: '', skipAssignment: false, members: [] }
   return { error, generation: -1, memberId, ...nothing }
 }
 
-function refusedCommit({ offsets }: CommitRequest, error: KafkaErrorName): CommitAnswer {
+function refusedCommit({ offsets }: CommitRequest, error: KafkaErrorName): OffsetCommitResult {
   return { errors: offsets.map(() => error) }
 }

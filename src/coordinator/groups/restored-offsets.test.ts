@@ -4,7 +4,7 @@ import { noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { GroupRecord } from './model/group-record.ts'
-import { settingBack } from './restored-offsets.ts'
+import { restoredOffsetAdjuster } from './restored-offsets.ts'
 
 const offsetsTopic = { topicId: '0f'.repeat(16) as TopicId, index: 3 }
 const clicks = 'cc'.repeat(16) as TopicId
@@ -26,7 +26,7 @@ function committed(offset: number, partition = 2, topic = 'clicks'): GroupRecord
 const offsetOf = (record: GroupRecord) => (record.of === 'offset' ? record.value?.offset : null)
 
 describe('offsets that groups had committed before a restore', () => {
-  const setBack = settingBack(restored, offsetsTopic)
+  const setBack = restoredOffsetAdjuster(restored, offsetsTopic)
 
   it('go back to where their partition ended, and no further', () => {
     assert.equal(offsetOf(setBack(committed(25), 99 as Offset)), 20)
@@ -41,6 +41,9 @@ describe('offsets that groups had committed before a restore', () => {
 
   it('are left alone where nothing was restored', () => {
     const history = { ...restored.history, restoredEnd: () => null }
-    assert.equal(offsetOf(settingBack({ ...restored, history }, offsetsTopic)(committed(25), 0 as Offset)), 25)
+    assert.equal(
+      offsetOf(restoredOffsetAdjuster({ ...restored, history }, offsetsTopic)(committed(25), 0 as Offset)),
+      25,
+    )
   })
 })

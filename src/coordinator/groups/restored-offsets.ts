@@ -13,7 +13,7 @@ import type { GroupRecord } from './model/group-record.ts'
  * Returns a function that adjusts the records of `own`, a partition of `__consumer_offsets`. `at` is a record's offset
  * in that partition.
  */
-export function settingBack(
+export function restoredOffsetAdjuster(
   storage: Pick<Storage, 'history' | 'topicByName'>,
   own: PartitionId,
 ): (record: GroupRecord, at: Offset) => GroupRecord {

@@ -14,39 +14,39 @@ import type { GroupNews } from '../../engine/api/events.ts'
 import type { TransactionMarker } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { Deadlines, type Timed } from '../state/deadlines.ts'
-import type { Live, LiveStaged, ProducerIdentity, StateLog } from '../state/state-log.ts'
-import { Verifications } from '../transactions/verifications.ts'
+import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
+import type { CoordinatorStateLog, Live, LiveStaged, ProducerIdentity } from '../state/state-log.ts'
+import { TransactionVerifications } from '../transactions/verifications.ts'
 import { applyRecord, recordsOf, stagedOf, takeOffsets } from './classic/durable.ts'
-import type { GroupAnswer, GroupEffect, GroupEvent } from './classic/events.ts'
+import type { GroupEffect, GroupEvent, GroupResponse } from './classic/events.ts'
 import { nextExpiryMs } from './classic/expiry.ts'
 import { nextDeadlineMs, stepGroup } from './classic/group.ts'
 import { applyKindRecord } from './classic/other-kinds.ts'
 import { exists, type Group, type GroupSettings, keptBytes, newGroup } from './classic/state.ts'
 import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
-import type { GroupKind, KindParts, Membership } from './model/membership.ts'
+import type { GroupKind, KindDeps, Membership } from './model/membership.ts'
 
-export interface PartParts {
+export interface GroupShardDeps {
   readonly clock: Clock
   readonly settings: GroupSettings
-  readonly kindParts: KindParts
+  readonly kindParts: KindDeps
   /** Creates the state log. `live` and `staged` supply the groups' current records for a rewrite. */
   readonly log: (
     live: () => Iterable<Live<GroupRecord>>,
     staged: () => Iterable<LiveStaged<GroupRecord>>,
-  ) => StateLog<GroupRecord>
+  ) => CoordinatorStateLog<GroupRecord>
   /** Whether the topic has been deleted. `topicId` is the id that it had when the offset was committed. */
   readonly isTopicGone: (topic: string, topicId: TopicId) => boolean
-  readonly answer: (request: number, answer: GroupAnswer) => void
+  readonly answer: (request: number, answer: GroupResponse) => void
   readonly onNews: (groupId: string, news: GroupNews) => void
   readonly fail: (error: unknown) => void
 }
 
 /** A group event without its time, which the shard adds. */
-export type Happening = GroupEvent extends infer E ? (E extends GroupEvent ? Omit<E, 'at'> : never) : never
+export type UntimedGroupEvent = GroupEvent extends infer E ? (E extends GroupEvent ? Omit<E, 'at'> : never) : never
 
-interface Kept extends Timed {
+interface GroupEntry extends Timed {
   readonly group: Group
   /** The memory of the group's members, as currently counted in `#memberBytes`. */
   bytes: number
@@ -68,12 +68,12 @@ export function loadRecord(
   }
 }
 
-export class Part {
-  readonly verifications = new Verifications()
-  readonly #parts: PartParts
-  readonly #log: StateLog<GroupRecord>
-  readonly #deadlines: Deadlines<Kept>
-  readonly #kept = new Map<string, Kept>()
+export class GroupShard {
+  readonly verifications = new TransactionVerifications()
+  readonly #parts: GroupShardDeps
+  readonly #log: CoordinatorStateLog<GroupRecord>
+  readonly #deadlines: DeadlineTimers<GroupEntry>
+  readonly #kept = new Map<string, GroupEntry>()
   /** The ids of groups without any durable record. */
   readonly #fleeting = new Set<string>()
   /** The groups in which each producer's transaction has staged offsets. */
@@ -82,10 +82,10 @@ export class Part {
   #isLoaded = false
   #closed = false
 
-  constructor(parts: PartParts) {
+  constructor(parts: GroupShardDeps) {
     this.#parts = parts
     const { clock, fail } = parts
-    this.#deadlines = new Deadlines({
+    this.#deadlines = new DeadlineTimers({
       clock,
       nextMs: kept => nextDeadlineMs(kept.group),
       onDue: kept => this.#step(kept.group, { do: 'time' }),
@@ -157,7 +157,7 @@ export class Part {
   }
 
   /** Delivers an event to a group. Responses arrive through the `answer` callback, now or later. */
-  tell(groupId: string, happening: Happening): void {
+  tell(groupId: string, happening: UntimedGroupEvent): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
     this.#step(this.look(groupId), happening)
   }
@@ -233,7 +233,7 @@ export class Part {
     this.#keepOrForget(group)
   }
 
-  #step(group: Group, happening: Happening): void {
+  #step(group: Group, happening: UntimedGroupEvent): void {
     this.#perform(group, stepGroup(group, { at: momentOf(this.#parts.clock), ...happening } as GroupEvent))
     this.#keepOrForget(group)
     const kept = this.#kept.get(group.groupId)
@@ -284,12 +284,12 @@ export class Part {
     else groups.add(groupId)
   }
 
-  #count(kept: Kept, bytes: number): void {
+  #count(kept: GroupEntry, bytes: number): void {
     this.#memberBytes += bytes - kept.bytes
     kept.bytes = bytes
   }
 
-  #keep(group: Group): Kept {
+  #keep(group: Group): GroupEntry {
     const kept = this.#kept.get(group.groupId) ?? { group, bytes: 0, timer: null, timerMs: 0 }
     invariant(kept.group === group, 'there is one group of a name')
     this.#kept.set(group.groupId, kept)

@@ -11,7 +11,7 @@ import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../groups
 import { type ShareGroup, shareKind } from '../groups/share/share-group.ts'
 import type { Fenced, Outcomes, Portion, Reset } from '../groups/share/stored-queues.ts'
 
-export interface CoordinatedQueuesParts {
+export interface CoordinatedQueuesDeps {
   readonly storage: Storage
   readonly groups: GroupCoordinator
 }
@@ -23,7 +23,7 @@ export class CoordinatedQueues {
   readonly #storage: Storage
   readonly #groups: GroupCoordinator
 
-  constructor({ storage, groups }: CoordinatedQueuesParts) {
+  constructor({ storage, groups }: CoordinatedQueuesDeps) {
     this.#storage = storage
     this.#groups = groups
   }

@@ -3,7 +3,7 @@
  * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -13,7 +13,7 @@ import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
-import type { DeleteAnswer } from '../groups/classic/events.ts'
+import type { DeleteResponse } from '../groups/classic/events.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
 import {
@@ -30,12 +30,12 @@ import type { Portion } from '../groups/share/stored-queues.ts'
 import { CoordinatedQueues, invalidGroupId } from './coordinated-queues.ts'
 import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
 
-export interface RoutedQueueStoreParts {
+export interface RoutedQueueStoreDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator
   /** Null on a standalone node. */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
 }
 
 type Listener = (groupId: string, queues: readonly FencedQueue[]) => void
@@ -49,10 +49,10 @@ const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 export class RoutedQueueStore implements QueueStore {
   /** For the groups that this node coordinates. */
   readonly local: CoordinatedQueues
-  readonly #parts: RoutedQueueStoreParts
+  readonly #parts: RoutedQueueStoreDeps
   readonly #listeners = new Set<Listener>()
 
-  constructor(parts: RoutedQueueStoreParts) {
+  constructor(parts: RoutedQueueStoreDeps) {
     this.#parts = parts
     this.local = new CoordinatedQueues(parts)
   }
@@ -103,7 +103,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   /** Deletes a group of any kind that this node coordinates, and notifies the leaders of its queues. */
-  async deleteGroup(groupId: string): Promise<DeleteAnswer> {
+  async deleteGroup(groupId: string): Promise<DeleteResponse> {
     const [{ queues }, outcome] = await Promise.all([
       this.local.summaries(groupId),
       this.#parts.groups.deleteGroup(groupId),

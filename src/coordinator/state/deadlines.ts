@@ -6,7 +6,7 @@ export interface Timed {
   timerMs: number
 }
 
-export interface DeadlinesParts<T extends Timed> {
+export interface DeadlineTimersDeps<T extends Timed> {
   readonly clock: Clock
   /** The next deadline by the monotonic clock, or null if there is none at present. */
   readonly nextMs: (timed: T) => number | null
@@ -14,10 +14,10 @@ export interface DeadlinesParts<T extends Timed> {
   readonly fail: (error: unknown) => void
 }
 
-export class Deadlines<T extends Timed> {
-  readonly #parts: DeadlinesParts<T>
+export class DeadlineTimers<T extends Timed> {
+  readonly #parts: DeadlineTimersDeps<T>
 
-  constructor(parts: DeadlinesParts<T>) {
+  constructor(parts: DeadlineTimersDeps<T>) {
     this.#parts = parts
   }
 

@@ -5,7 +5,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 
-export class OpenRequests<Answer> {
+export class PendingRequests<Answer> {
   readonly #open = new Map<number, Pick<PromiseWithResolvers<Answer>, 'resolve' | 'reject'>>()
   readonly #onFatal: (error: unknown) => void
   #last = 0

@@ -15,7 +15,7 @@ import { batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record
 import { readRecords } from '../../wire/records.ts'
 import type { GroupRecord } from '../groups/model/group-record.ts'
 import { decodeGroupRecord, encodeGroupRecord } from '../groups/model/offsets-format.ts'
-import { type ProducerIdentity, StateLog } from './state-log.ts'
+import { CoordinatorStateLog, type ProducerIdentity } from './state-log.ts'
 
 const longLog = 1 << 30
 
@@ -91,7 +91,7 @@ function openLog(store: TestPartition, clock: ManualClock, options: Sizes) {
   const model = new Model()
   const reports: string[] = []
   const failures: unknown[] = []
-  const log = new StateLog({
+  const log = new CoordinatorStateLog({
     name: '__consumer_offsets-0',
     store,
     clock,

@@ -55,7 +55,7 @@ import {
 import { readRecords } from '../../wire/records.ts'
 import type { KeyAndValue, UnknownRecord } from './state-record.ts'
 
-export interface StateLogParts<R> {
+export interface CoordinatorStateLogDeps<R> {
   /** The partition's name in reports, such as `__consumer_offsets-7`. */
   readonly name: string
   readonly store: PartitionStore
@@ -116,7 +116,7 @@ export interface ProducerIdentity {
 }
 
 /** Receives the records and markers of a replay, in log order. */
-export interface Replayed<R> {
+export interface ReplayHandler<R> {
   /** `producer` is set if the record is staged in that producer's transaction. */
   record(record: R, producer: ProducerIdentity | null): void
   /** Called for a transaction's commit or abort marker. */
@@ -130,8 +130,8 @@ interface Open {
 }
 
 interface Replaying<R> {
-  readonly to: Replayed<R>
-  readonly odd: Odd
+  readonly to: ReplayHandler<R>
+  readonly odd: SkippedRecords
   /** The open transactions, by producer id. */
   readonly open: Map<number, Open>
 }
@@ -140,19 +140,19 @@ interface Replaying<R> {
  * A write's callback. Called once, with NONE when the write is durable, or with the partition's error, or with
  * COORDINATOR_NOT_AVAILABLE if no append was attempted. Never called synchronously from `write`.
  */
-export type Written = (error: KafkaErrorName) => void
+export type WriteCallback = (error: KafkaErrorName) => void
 
 interface Write {
   readonly records: readonly KeyAndValue[]
   /** The producer whose transaction the write belongs to, if any. */
   readonly producer: ProducerIdentity | null
   readonly bytes: number
-  readonly done: Written
+  readonly done: WriteCallback
 }
 
 interface Mark {
   readonly marker: TransactionMarker
-  readonly done: Written
+  readonly done: WriteCallback
 }
 
 /** Records that may share a batch. */
@@ -196,8 +196,8 @@ const recordOverheadBytes = 32
 /** The size of a control batch with its one record. */
 const markerBytes = 78
 
-export class StateLog<R> {
-  readonly #parts: StateLogParts<R>
+export class CoordinatorStateLog<R> {
+  readonly #parts: CoordinatorStateLogDeps<R>
   #queue: (Write | Mark)[] = []
   #queuedBytes = 0
   /** Records of unknown types by key, in log order. */
@@ -213,7 +213,7 @@ export class StateLog<R> {
   #pumping: Promise<void> | null = null
   #closed = false
 
-  constructor(parts: StateLogParts<R>) {
+  constructor(parts: CoordinatorStateLogDeps<R>) {
     this.#parts = parts
   }
 
@@ -223,11 +223,11 @@ export class StateLog<R> {
    * transaction state. A failed read is retried as long as the disk, another replica or the object store may still
    * supply the records, or until the log is closed.
    */
-  async replay(to: Replayed<R>): Promise<void> {
+  async replay(to: ReplayHandler<R>): Promise<void> {
     const { store } = this.#parts
     while (!store.isReady && !this.#isOver()) await sleep(this.#parts.clock, notReadyMs)
     const end = store.highWatermark
-    const replaying: Replaying<R> = { to, odd: new Odd(), open: new Map() }
+    const replaying: Replaying<R> = { to, odd: new SkippedRecords(), open: new Map() }
     const { odd, open } = replaying
     let hasLost = false
     let lostFrom: Offset | null = null
@@ -284,7 +284,7 @@ export class StateLog<R> {
    * interrupted, the next replay may still find some of its records. With a `producer`, the records are staged in its
    * transaction.
    */
-  write(records: readonly R[], done: Written, producer: ProducerIdentity | null = null): void {
+  write(records: readonly R[], done: WriteCallback, producer: ProducerIdentity | null = null): void {
     const encoded = this.#encodeAll(records)
     const bytes = sizeOf(encoded ?? [])
     const refusal = this.#refuses(encoded, bytes)
@@ -296,7 +296,7 @@ export class StateLog<R> {
    * Appends a transaction marker. `done` is called after the callbacks of all earlier writes and before those of any
    * later write.
    */
-  mark(marker: TransactionMarker, done: Written): void {
+  mark(marker: TransactionMarker, done: WriteCallback): void {
     const refusal = this.#refuses([], markerBytes)
     if (refusal !== null) queueMicrotask(() => done(refusal))
     else this.#enqueue({ marker, done }, markerBytes)
@@ -527,7 +527,7 @@ export class StateLog<R> {
    * Replays the outcome of a transaction whose marker is missing from the log. No coordinator would send the marker
    * again, so its staged records would otherwise wait forever.
    */
-  async #endAsItDid({ producer, firstOffset }: Open, to: Replayed<R>): Promise<void> {
+  async #endAsItDid({ producer, firstOffset }: Open, to: ReplayHandler<R>): Promise<void> {
     const { store } = this.#parts
     if (store.openTransaction(producer.producerId) !== null) return
     const aborted = await this.#abortedAt(firstOffset)
@@ -674,7 +674,7 @@ function* inBatches(records: readonly KeyAndValue[], bytesMax: number): Generato
 }
 
 /** Counts skipped records by reason, so that a topic written by other software does not flood the broker log. */
-class Odd {
+class SkippedRecords {
   readonly #counts = new Map<string, number>()
 
   note(why: string): void {

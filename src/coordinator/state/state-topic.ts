@@ -12,14 +12,14 @@ import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 /** A shard: the groups or transactions that the leader of one partition coordinates. */
-export interface StatePart {
+export interface StateShard {
   /** Rebuilds the state from the partition's log. */
   load(): Promise<void>
   /** Responds to all waiting requests with `error`. */
   close(error: KafkaErrorName): Promise<void>
 }
 
-export interface Led<P extends StatePart> {
+export interface LedShard<P extends StateShard> {
   /** Whether this node has led the partition without interruption since the shard was created. */
   readonly isOurs: () => boolean
   readonly part: P
@@ -27,7 +27,7 @@ export interface Led<P extends StatePart> {
   readonly loading: { readonly promise: Promise<'settled'>; readonly resolve: (value: 'settled') => void }
 }
 
-export interface StateTopicParts<P extends StatePart> {
+export interface StateTopicDeps<P extends StateShard> {
   readonly storage: Pick<Storage, 'nodeId' | 'nodes'>
   readonly newPart: (topic: Topic, index: number, isOurs: () => boolean) => P
   readonly fail: (error: unknown) => void
@@ -36,16 +36,16 @@ export interface StateTopicParts<P extends StatePart> {
 /** The number of partitions that are loaded concurrently. */
 const loadConcurrency = 4
 
-export class StateTopic<P extends StatePart> {
+export class StateTopic<P extends StateShard> {
   readonly id: TopicId
   readonly #topic: Topic
-  readonly #parts: StateTopicParts<P>
-  readonly #led: (Led<P> | null)[]
-  readonly #queue: Led<P>[] = []
+  readonly #parts: StateTopicDeps<P>
+  readonly #led: (LedShard<P> | null)[]
+  readonly #queue: LedShard<P>[] = []
   #loaders = 0
   #isClosed = false
 
-  constructor(topic: Topic, parts: StateTopicParts<P>) {
+  constructor(topic: Topic, parts: StateTopicDeps<P>) {
     this.id = topic.id
     this.#topic = topic
     this.#parts = parts
@@ -64,7 +64,7 @@ export class StateTopic<P extends StatePart> {
   }
 
   /** The shard of a partition that this node leads, created if necessary. Null if another node or no node leads it. */
-  led(index: number): Led<P> | null {
+  led(index: number): LedShard<P> | null {
     const store = this.#topic.partitions[index] as PartitionStore
     const led = this.#led[index] ?? null
     if (led?.isOurs() && !this.#isClosed) return led
@@ -81,7 +81,7 @@ export class StateTopic<P extends StatePart> {
     return (this.#topic.partitions[index] as PartitionStore).leaderEpoch
   }
 
-  all(): readonly Led<P>[] {
+  all(): readonly LedShard<P>[] {
     return this.#led.filter(led => led !== null)
   }
 
@@ -93,7 +93,7 @@ export class StateTopic<P extends StatePart> {
     await Promise.all(all.map(({ part }) => part.close('COORDINATOR_NOT_AVAILABLE')))
   }
 
-  #begin(index: number, store: PartitionStore): Led<P> {
+  #begin(index: number, store: PartitionStore): LedShard<P> {
     const { storage } = this.#parts
     const { leaderEpoch } = store
     // A standalone broker may begin a new leader epoch while it runs. The shard stays valid, because no other node can
@@ -108,7 +108,7 @@ export class StateTopic<P extends StatePart> {
     return led
   }
 
-  #end(index: number, { part, loading }: Led<P>): void {
+  #end(index: number, { part, loading }: LedShard<P>): void {
     this.#led[index] = null
     part.close('NOT_COORDINATOR').catch(this.#parts.fail)
     loading.resolve('settled')
@@ -123,7 +123,7 @@ export class StateTopic<P extends StatePart> {
     }
   }
 
-  async #loadOne({ part, loading }: Led<P>): Promise<void> {
+  async #loadOne({ part, loading }: LedShard<P>): Promise<void> {
     try {
       await part.load()
       loading.resolve('settled')

@@ -13,16 +13,16 @@ import { isUndecided } from '../../engine/api/faults.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, mayDeleteByAge, type Timer } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type StatePart, StateTopic } from './state-topic.ts'
+import { type StateShard, StateTopic } from './state-topic.ts'
 
-export interface LoadedPart extends StatePart {
+export interface LoadableShard extends StateShard {
   readonly isLoaded: boolean
   readonly isClosed: boolean
   /** Deletes state that has been unused for longer than its retention. */
   expire(): void
 }
 
-export interface StateHomeParts<P extends LoadedPart> {
+export interface StateTopicManagerDeps<P extends LoadableShard> {
   readonly storage: Storage
   readonly clock: Clock
   readonly topicName: string
@@ -44,8 +44,8 @@ export interface StateHomeParts<P extends LoadedPart> {
 
 export type Refusal = Exclude<KafkaErrorName, 'NONE'>
 
-export class StateHome<P extends LoadedPart> {
-  readonly #parts: StateHomeParts<P>
+export class StateTopicManager<P extends LoadableShard> {
+  readonly #parts: StateTopicManagerDeps<P>
   readonly #unsubscribe: () => void
   #topic: StateTopic<P> | null = null
   #making: Promise<StateTopic<P> | null> | null = null
@@ -56,7 +56,7 @@ export class StateHome<P extends LoadedPart> {
   #isClosed = false
 
   /** Starts loading the partitions that this node leads, if the topic exists. */
-  constructor(parts: StateHomeParts<P>) {
+  constructor(parts: StateTopicManagerDeps<P>) {
     this.#parts = parts
     parts.storage.health.expectReplicas(parts.topicName, parts.replicationFactor)
     this.#unsubscribe = parts.storage.onChange(() => this.follow())

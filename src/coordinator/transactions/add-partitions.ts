@@ -7,13 +7,13 @@ import type { RequestNumber } from './events.ts'
 import { hasPartition, noPartitions, partitionsBytes, withPartitions } from './partition-sets.ts'
 import type { AddPartitionsRequest } from './requests.ts'
 import { epochMax, isDecided, type Transaction } from './state.ts'
-import { answer, type Turn, write } from './step-context.ts'
+import { respond, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-export function add(turn: Turn, request: RequestNumber, asked: AddPartitionsRequest): void {
+export function add(turn: StepContext, request: RequestNumber, asked: AddPartitionsRequest): void {
   const { transaction, at } = turn
   const { partitions, verifyOnly } = asked
-  const answerAll = (error: KafkaErrorName) => answer(turn, request, { errors: partitions.map(() => error) })
+  const answerAll = (error: KafkaErrorName) => respond(turn, request, { errors: partitions.map(() => error) })
   const refusal = refusalOf(transaction, asked)
   if (refusal !== 'NONE') {
     answerAll(refusal)
@@ -23,7 +23,7 @@ export function add(turn: Turn, request: RequestNumber, asked: AddPartitionsRequ
   const known = stored.state === 'Ongoing' ? stored.partitions : noPartitions
   if (verifyOnly) {
     const errors = partitions.map(each => (hasPartition(known, each) ? 'NONE' : 'TRANSACTION_ABORTABLE'))
-    answer(turn, request, { errors })
+    respond(turn, request, { errors })
     return
   }
   if (partitions.every(each => hasPartition(known, each))) {

@@ -16,7 +16,7 @@ interface Commit {
   untilMs: number | null
 }
 
-export class CommitHistory {
+export class TransactionCommitHistory {
   readonly #commits = new Map<number, Commit[]>()
   /** The time up to which the log is complete. The outcome of anything later is unknown. */
   #latestMs = 0

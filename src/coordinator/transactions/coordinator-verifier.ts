@@ -3,25 +3,25 @@
  * by producer: while one request is in flight, further partitions are collected for the next.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Clock } from '../../io/clock.ts'
 import { transactionApis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import type { AddPartitionsRequest, TopicPartition } from './requests.ts'
-import type { TransactionQuestion, TransactionVerifier } from './verifier.ts'
+import type { TransactionVerifier, VerificationRequest } from './verifier.ts'
 
-export interface AskingVerifierParts {
+export interface CoordinatorVerifierDeps {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly transactions: Pick<TransactionCoordinator, 'coordinatorOf' | 'addPartitions'>
   /** Null on a standalone broker. */
-  readonly forwarder: Pick<Forwarder, 'ask'> | null
+  readonly forwarder: Pick<RequestForwarder, 'ask'> | null
 }
 
-interface Asked {
-  readonly question: TransactionQuestion
+interface PendingVerification {
+  readonly question: VerificationRequest
   readonly resolve: (error: KafkaErrorName) => void
   readonly reject: (error: unknown) => void
 }
@@ -30,17 +30,17 @@ const waitMsMax = 5_000
 /** The maximum number of pending checks. Beyond it, producers get a retriable error. */
 const waitingMax = 100_000
 
-export class AskingVerifier implements TransactionVerifier {
-  readonly #parts: AskingVerifierParts
+export class CoordinatorVerifier implements TransactionVerifier {
+  readonly #parts: CoordinatorVerifierDeps
   /** By producer: the checks that arrive while a request for that producer is in flight. */
-  readonly #gathering = new Map<string, Asked[]>()
+  readonly #gathering = new Map<string, PendingVerification[]>()
   #waiting = 0
 
-  constructor(parts: AskingVerifierParts) {
+  constructor(parts: CoordinatorVerifierDeps) {
     this.#parts = parts
   }
 
-  async verify(question: TransactionQuestion): Promise<KafkaErrorName> {
+  async verify(question: VerificationRequest): Promise<KafkaErrorName> {
     if (this.#waiting >= waitingMax) return 'NOT_ENOUGH_REPLICAS'
     const { transactionalId, producerId, producerEpoch, adds } = question
     const key = `${adds} ${producerId} ${producerEpoch} ${transactionalId}`
@@ -79,9 +79,9 @@ export class AskingVerifier implements TransactionVerifier {
     this.#gathering.delete(key)
   }
 
-  async #ask(questions: readonly TransactionQuestion[]): Promise<readonly KafkaErrorName[]> {
+  async #ask(questions: readonly VerificationRequest[]): Promise<readonly KafkaErrorName[]> {
     const { transactions, nodeId, forwarder } = this.#parts
-    const { transactionalId, producerId, producerEpoch, adds } = questions[0] as TransactionQuestion
+    const { transactionalId, producerId, producerEpoch, adds } = questions[0] as VerificationRequest
     const partitions = questions.map(({ topic, partition }) => ({ topic, partition }))
     const request = { transactionalId, producerId, producerEpoch, partitions, verifyOnly: !adds, version: adds ? 2 : 0 }
     if (forwarder === null || transactions.coordinatorOf(transactionalId) === nodeId) {
@@ -92,7 +92,7 @@ export class AskingVerifier implements TransactionVerifier {
   }
 
   async #askOther(
-    forwarder: Pick<Forwarder, 'ask'>,
+    forwarder: Pick<RequestForwarder, 'ask'>,
     request: AddPartitionsRequest,
   ): Promise<readonly KafkaErrorName[]> {
     const { partitions, verifyOnly, transactionalId, producerId, producerEpoch } = request

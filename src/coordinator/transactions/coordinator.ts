@@ -13,53 +13,53 @@ import type { NodeId, Offset } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic, TransactionMarker } from '../../engine/api/storage.ts'
 import type { ProducerIds } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { OpenRequests } from '../state/open-requests.ts'
-import { StateLog } from '../state/state-log.ts'
-import { type Refusal, StateHome } from '../state/topic-manager.ts'
-import type { TransactionAnswer } from './events.ts'
+import { PendingRequests } from '../state/open-requests.ts'
+import { CoordinatorStateLog } from '../state/state-log.ts'
+import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
+import type { TransactionResult } from './events.ts'
 import { MarkerSender } from './marker-sender.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import {
   describeTransaction,
-  fatesOf,
   isListed,
   type LedLog,
   listed,
   type OpenInPartition,
-  type TransactionFate,
+  statusesOf,
+  type TransactionStatus,
 } from './queries.ts'
 import type {
-  AddPartitionsAnswer,
   AddPartitionsRequest,
+  AddPartitionsResult,
   DescribedTransaction,
-  EndAnswer,
   EndRequest,
-  InitAnswer,
+  EndResult,
   InitRequest,
+  InitResult,
   ListedTransaction,
   ListFilter,
   TopicPartition,
 } from './requests.ts'
-import { RestoredOutcomes } from './restored-outcomes.ts'
-import { type Happening, TransactionPart } from './shard.ts'
+import { RestoredTransactionOutcomes } from './restored-outcomes.ts'
+import { TransactionShard, type UntimedTransactionEvent } from './shard.ts'
 import { type TransactionSettings, transactionDefaults } from './state.ts'
 import { wantsFreshId } from './transaction.ts'
 import { decodeTransactionRecord, encodeTransactionRecord } from './transactions-format.ts'
 
-export interface TransactionCoordinatorParts {
+export interface TransactionCoordinatorDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly configs: BrokerConfigs
   readonly producerIds: Pick<ProducerIds, 'next'>
   readonly markers: Pick<MarkerWriter, 'write'>
   /** Null on a standalone broker. */
-  readonly forwarder: Forwarder | null
+  readonly forwarder: RequestForwarder | null
   /** Reports lost or unexpected data in `__transaction_state` to the operator. */
   readonly onReport?: (what: string) => void
   readonly onEvent?: (event: BrokerEvent) => void
@@ -95,21 +95,21 @@ const boundsDefault: TransactionBounds = {
 }
 
 export class TransactionCoordinator implements AsyncDisposable {
-  readonly #parts: TransactionCoordinatorParts
+  readonly #parts: TransactionCoordinatorDeps
   readonly #bounds: TransactionBounds
   readonly #settings: TransactionSettings
-  readonly #home: StateHome<TransactionPart>
+  readonly #home: StateTopicManager<TransactionShard>
   readonly #markers: MarkerSender
-  readonly #requests: OpenRequests<TransactionAnswer>
+  readonly #requests: PendingRequests<TransactionResult>
   #closing: Promise<void> | null = null
 
   /**
    * Starts loading the partitions that this node leads, and resumes the transactions that were decided but not
    * completed.
    */
-  constructor(parts: TransactionCoordinatorParts) {
+  constructor(parts: TransactionCoordinatorDeps) {
     this.#parts = parts
-    this.#requests = new OpenRequests(error => parts.onFatal?.(error))
+    this.#requests = new PendingRequests(error => parts.onFatal?.(error))
     this.#bounds = { ...boundsDefault, ...parts.bounds }
     const { storage, clock, configs, forwarder, markers } = parts
     const { settings } = configs
@@ -120,7 +120,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     }
     const fail = (error: unknown) => this.#requests.fail(error)
     this.#markers = new MarkerSender({ storage, clock, writer: markers, forwarder, fail })
-    this.#home = new StateHome({
+    this.#home = new StateTopicManager({
       storage,
       clock,
       topicName: transactionTopicName,
@@ -161,7 +161,7 @@ export class TransactionCoordinator implements AsyncDisposable {
    * Handles InitProducerId: assigns a producer id and epoch, and fences earlier producers with the same transactional
    * id.
    */
-  async init(init: InitRequest): Promise<InitAnswer> {
+  async init(init: InitRequest): Promise<InitResult> {
     const { transactionalId } = init
     const answer = await this.#tell(transactionalId, true, (request, freshId) => ({
       do: 'init',
@@ -169,20 +169,20 @@ export class TransactionCoordinator implements AsyncDisposable {
       init,
       freshId,
     }))
-    return typeof answer === 'string' ? { error: answer, producerId: -1, producerEpoch: -1 } : (answer as InitAnswer)
+    return typeof answer === 'string' ? { error: answer, producerId: -1, producerEpoch: -1 } : (answer as InitResult)
   }
 
   /**
    * Adds partitions to a transaction, which starts with its first partition. With `verifyOnly`, only checks that they
    * belong to it.
    */
-  async addPartitions(add: AddPartitionsRequest): Promise<AddPartitionsAnswer> {
+  async addPartitions(add: AddPartitionsRequest): Promise<AddPartitionsResult> {
     const answer = await this.#tell(add.transactionalId, false, request => ({ do: 'add', request, add }))
-    return typeof answer === 'string' ? { errors: add.partitions.map(() => answer) } : (answer as AddPartitionsAnswer)
+    return typeof answer === 'string' ? { errors: add.partitions.map(() => answer) } : (answer as AddPartitionsResult)
   }
 
   /** Handles EndTxn. Resolves when the decision is durable, without waiting for the markers. */
-  async end(end: EndRequest): Promise<EndAnswer> {
+  async end(end: EndRequest): Promise<EndResult> {
     const { transactionalId } = end
     const answer = await this.#tell(transactionalId, false, (request, freshId) => ({
       do: 'end',
@@ -190,7 +190,7 @@ export class TransactionCoordinator implements AsyncDisposable {
       end,
       freshId,
     }))
-    return typeof answer === 'string' ? { error: answer, producerId: -1, producerEpoch: -1 } : (answer as EndAnswer)
+    return typeof answer === 'string' ? { error: answer, producerId: -1, producerEpoch: -1 } : (answer as EndResult)
   }
 
   async describe(transactionalId: string): Promise<DescribedTransaction> {
@@ -226,16 +226,16 @@ export class TransactionCoordinator implements AsyncDisposable {
     return parts && left.map(each => parts.some(({ restored }) => restored.isCommitted(each)))
   }
 
-  fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionFate[] | null {
+  fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionStatus[] | null {
     const transactions = this.#partsWith(logs)?.flatMap(part => [...part.transactions()])
-    return transactions === undefined ? null : fatesOf(transactions, open)
+    return transactions === undefined ? null : statusesOf(transactions, open)
   }
 
   /**
    * Returns this node's shards, or null unless it coordinates all of `logs` in these epochs or later ones. A former
    * coordinator must not report a transaction as unknown.
    */
-  #partsWith(logs: readonly LedLog[]): readonly TransactionPart[] | null {
+  #partsWith(logs: readonly LedLog[]): readonly TransactionShard[] | null {
     const parts = this.#home.all()
     if (this.#closing !== null || !parts.every(part => part.isLoaded && !part.isClosed)) return null
     const epochs = new Map(parts.map(({ place }) => [place.index, place.leaderEpoch]))
@@ -263,7 +263,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     this.#requests.close()
   }
 
-  async #part(transactionalId: string, makesTopic: boolean): Promise<TransactionPart | null | Refusal> {
+  async #part(transactionalId: string, makesTopic: boolean): Promise<TransactionShard | null | Refusal> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'COORDINATOR_NOT_AVAILABLE'
     const part = await this.#home.find(transactionalId, makesTopic)
@@ -278,8 +278,8 @@ export class TransactionCoordinator implements AsyncDisposable {
   async #tell(
     transactionalId: string,
     makesTopic: boolean,
-    happening: (request: number, freshId: number | null) => Happening,
-  ): Promise<TransactionAnswer | Refusal> {
+    happening: (request: number, freshId: number | null) => UntimedTransactionEvent,
+  ): Promise<TransactionResult | Refusal> {
     const { clock, producerIds } = this.#parts
     const endMs = clock.monotonicMs() + this.#bounds.patienceMs
     for (;;) {
@@ -301,17 +301,17 @@ export class TransactionCoordinator implements AsyncDisposable {
     return this.#home.all().reduce((sum, part) => sum + part.size, 0) >= this.#bounds.idsMax
   }
 
-  #newPart(topic: Topic, index: number, isOurs: () => boolean): TransactionPart {
+  #newPart(topic: Topic, index: number, isOurs: () => boolean): TransactionShard {
     const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#parts
     const store = topic.partitions[index] as Topic['partitions'][number]
     const fail = (error: unknown) => this.#requests.fail(error)
     const own = { topicId: topic.id, index }
-    const restored = new RestoredOutcomes(() => storage.history.restoredEnd(own))
-    return new TransactionPart({
+    const restored = new RestoredTransactionOutcomes(() => storage.history.restoredEnd(own))
+    return new TransactionShard({
       clock,
       settings: this.#settings,
       log: live =>
-        new StateLog({
+        new CoordinatorStateLog({
           name: `${transactionTopicName}-${index}`,
           store,
           clock,
@@ -342,6 +342,6 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 }
 
-function isConcurrent(answer: TransactionAnswer): boolean {
+function isConcurrent(answer: TransactionResult): boolean {
   return ('errors' in answer ? answer.errors[0] : answer.error) === 'CONCURRENT_TRANSACTIONS'
 }

@@ -7,7 +7,7 @@
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -16,13 +16,13 @@ import type { TransactionCoordinator } from './coordinator.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import type { LedLog } from './queries.ts'
 
-export interface LeftOpenParts {
+export interface DanglingTransactionsDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly markers: Pick<MarkerWriter, 'write'>
   readonly transactions: Pick<TransactionCoordinator, 'areCommitted'>
   /** Null on a standalone broker. */
-  readonly forwarder: Pick<Forwarder, 'askNode'> | null
+  readonly forwarder: Pick<RequestForwarder, 'askNode'> | null
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
 }
@@ -57,8 +57,8 @@ const lookMs = 200
 const lookAgainMs = 1_000
 const answerMsMax = 5_000
 
-export class LeftOpen {
-  readonly #parts: LeftOpenParts
+export class DanglingTransactions {
+  readonly #parts: DanglingTransactionsDeps
   readonly #unsubscribe: () => void
   /** For each partition, the leader epoch in which it was found to have no dangling transactions left. */
   readonly #done = new WeakMap<PartitionStore, number>()
@@ -66,7 +66,7 @@ export class LeftOpen {
   #isLooking = false
   #isClosed = false
 
-  constructor(parts: LeftOpenParts) {
+  constructor(parts: DanglingTransactionsDeps) {
     this.#parts = parts
     this.#unsubscribe = parts.storage.onChange(() => this.#follow())
     this.#follow()

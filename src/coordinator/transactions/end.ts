@@ -10,24 +10,24 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { RequestNumber } from './events.ts'
 import type { EndRequest, ProducerIdentity } from './requests.ts'
 import { epochMax, isExhausted } from './state.ts'
-import { answerIdentity, nobody, type Turn, write } from './step-context.ts'
+import { nobody, respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-export function end(turn: Turn, request: RequestNumber, asked: EndRequest, freshId: number | null): void {
+export function end(turn: StepContext, request: RequestNumber, asked: EndRequest, freshId: number | null): void {
   const { stored, writing } = turn.transaction
   if (stored === null) {
-    answerIdentity(turn, request, writing === null ? 'INVALID_PRODUCER_ID_MAPPING' : 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(turn, request, writing === null ? 'INVALID_PRODUCER_ID_MAPPING' : 'CONCURRENT_TRANSACTIONS')
     return
   }
   const outcome = asked.raisesEpoch ? judge(stored, asked) : judgeByEpoch(stored, asked)
   if (outcome === 'decide') {
-    if (writing !== null) answerIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    if (writing !== null) respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
     else decide(turn, request, asked, stored, freshId)
   } else if (outcome === 'NONE') {
-    answerIdentity(turn, request, 'NONE', asked.raisesEpoch ? stored : nobody)
+    respondWithIdentity(turn, request, 'NONE', asked.raisesEpoch ? stored : nobody)
   } else {
     // The request may be a retry of the decision that is being written. It then succeeds once that write is durable.
-    answerIdentity(turn, request, writing === null ? outcome : 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(turn, request, writing === null ? outcome : 'CONCURRENT_TRANSACTIONS')
   }
 }
 
@@ -103,7 +103,7 @@ function judgeByEpoch(stored: StoredTransaction, asked: EndRequest): Judgement {
 }
 
 function decide(
-  turn: Turn,
+  turn: StepContext,
   request: RequestNumber,
   { isCommit, raisesEpoch }: EndRequest,
   stored: StoredTransaction,
@@ -111,7 +111,7 @@ function decide(
 ): void {
   const needsId = raisesEpoch && isExhausted(stored.producerEpoch)
   if (needsId && freshId === null) {
-    answerIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
     return
   }
   const value = decided(stored, isCommit, raisesEpoch, turn.at.nowMs, needsId ? freshId : null)

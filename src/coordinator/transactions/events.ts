@@ -19,12 +19,12 @@ import type { TransactionNews } from '../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Partitions } from './partition-sets.ts'
 import type {
-  AddPartitionsAnswer,
   AddPartitionsRequest,
-  EndAnswer,
+  AddPartitionsResult,
   EndRequest,
-  InitAnswer,
+  EndResult,
   InitRequest,
+  InitResult,
   ProducerIdentity,
   TopicPartition,
 } from './requests.ts'
@@ -57,7 +57,7 @@ export type TransactionEvent = { readonly at: Moment } & (
   | { readonly do: 'close'; readonly error: KafkaErrorName }
 )
 
-export type TransactionAnswer = InitAnswer | AddPartitionsAnswer | EndAnswer
+export type TransactionResult = InitResult | AddPartitionsResult | EndResult
 
 /** The outcome of a transaction, which is the same for all of its partitions. */
 export interface Decision extends ProducerIdentity {
@@ -66,7 +66,7 @@ export interface Decision extends ProducerIdentity {
 }
 
 export type TransactionEffect =
-  | { readonly do: 'answer'; readonly request: RequestNumber; readonly answer: TransactionAnswer }
+  | { readonly do: 'answer'; readonly request: RequestNumber; readonly answer: TransactionResult }
   | { readonly do: 'write'; readonly value: StoredTransaction | null }
   | { readonly do: 'mark'; readonly decision: Decision; readonly partitions: Partitions }
   | { readonly do: 'tell'; readonly news: TransactionNews }

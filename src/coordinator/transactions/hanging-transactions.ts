@@ -15,10 +15,10 @@ import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts
 import type { Timer } from '../../io/clock.ts'
 import { array, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
-import { type LeftOpenParts, ledLogs, logsByNode } from './dangling-transactions.ts'
-import type { OpenInPartition, TransactionFate } from './queries.ts'
+import { type DanglingTransactionsDeps, ledLogs, logsByNode } from './dangling-transactions.ts'
+import type { OpenInPartition, TransactionStatus } from './queries.ts'
 
-export interface HangingParts extends Omit<LeftOpenParts, 'transactions'> {
+export interface HangingTransactionsDeps extends Omit<DanglingTransactionsDeps, 'transactions'> {
   readonly transactions: Pick<TransactionCoordinator, 'fatesOf'>
   /** `transaction.max.timeout.ms`. Assumed as a transaction's timeout until its coordinator reports the real one. */
   readonly timeoutMsMax: number
@@ -59,7 +59,7 @@ interface Watched {
 }
 
 export class HangingTransactions {
-  readonly #parts: HangingParts
+  readonly #parts: HangingTransactionsDeps
   #watched = new Map<string, Watched>()
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
@@ -67,7 +67,7 @@ export class HangingTransactions {
   #isScanDue = false
   #isClosed = false
 
-  constructor(parts: HangingParts) {
+  constructor(parts: HangingTransactionsDeps) {
     this.#parts = parts
     parts.storage.health.addProblems(() => this.problems())
     this.#unsubscribe = parts.storage.onChange(() => this.wake())
@@ -157,7 +157,7 @@ export class HangingTransactions {
   }
 
   /** Asks every node that leads a partition of `__transaction_state`. A node's response is null if it cannot tell. */
-  #ask(watched: readonly Watched[]): Promise<(readonly TransactionFate[] | null)[]> {
+  #ask(watched: readonly Watched[]): Promise<(readonly TransactionStatus[] | null)[]> {
     const { storage, transactions, forwarder } = this.#parts
     const open = watched.map(({ topic, partition, producer }): OpenInPartition => {
       const { producerId, producerEpoch, lastTimestampMs: openMs } = producer

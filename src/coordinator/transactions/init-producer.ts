@@ -7,25 +7,25 @@ import type { RequestNumber } from './events.ts'
 import { noPartitions } from './partition-sets.ts'
 import type { InitRequest, ProducerIdentity } from './requests.ts'
 import { epochMax, isDecided, isExhausted } from './state.ts'
-import { answerIdentity, type Turn, write } from './step-context.ts'
+import { respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 import { fence } from './writes.ts'
 
-export function init(turn: Turn, request: RequestNumber, asked: InitRequest, freshId: number | null): void {
+export function init(turn: StepContext, request: RequestNumber, asked: InitRequest, freshId: number | null): void {
   const { transaction } = turn
   const { stored, writing, settings } = transaction
   const { present, timeoutMs } = asked
   if (timeoutMs <= 0 || timeoutMs > settings.timeoutMsMax) {
-    answerIdentity(turn, request, 'INVALID_TRANSACTION_TIMEOUT')
+    respondWithIdentity(turn, request, 'INVALID_TRANSACTION_TIMEOUT')
   } else if (writing !== null || isDecided(transaction)) {
-    answerIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
   } else if (stored !== null && present !== null && !isKnown(stored, transaction.formerEpoch, present)) {
-    answerIdentity(turn, request, 'PRODUCER_FENCED')
+    respondWithIdentity(turn, request, 'PRODUCER_FENCED')
   } else if (stored?.state === 'Ongoing') {
     // A producer that had missed a response could not have begun a transaction since. So an older epoch marks a stale
     // request from a producer that has moved on.
     if (present !== null && present.producerEpoch !== stored.producerEpoch) {
-      answerIdentity(turn, request, 'PRODUCER_FENCED')
+      respondWithIdentity(turn, request, 'PRODUCER_FENCED')
     } else {
       const { producerId, producerEpoch } = stored
       fence(turn, stored, request, { of: 'replaced', producerId, producerEpoch })
@@ -46,7 +46,7 @@ function isKnown(stored: StoredTransaction, formerEpoch: number, present: Produc
 }
 
 function begin(
-  turn: Turn,
+  turn: StepContext,
   request: RequestNumber,
   { present, timeoutMs }: InitRequest,
   stored: StoredTransaction | null,
@@ -63,7 +63,7 @@ function begin(
   const isNewId = !missedAnswer && (stored === null || isExhausted(stored.producerEpoch))
   if (isNewId && freshId === null) {
     // The state has changed since the driver checked whether a new id is needed.
-    answerIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
     return
   }
   const next = identityOf(stored, isNewId ? freshId : null, missedAnswer)

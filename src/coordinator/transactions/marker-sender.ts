@@ -8,7 +8,7 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { NodeId } from '../../base/ids.ts'
-import type { Forwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore, Storage, TransactionMarker } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { transactionApis } from '../../wire/api-keys.ts'
@@ -17,12 +17,12 @@ import type { MarkerWriter } from './marker-writer.ts'
 import { eachPartition, type Partitions } from './partition-sets.ts'
 import type { TopicPartition } from './requests.ts'
 
-export interface MarkerSenderParts {
+export interface MarkerSenderDeps {
   readonly storage: Pick<Storage, 'topicByName' | 'nodeId'>
   readonly clock: Clock
   readonly writer: Pick<MarkerWriter, 'write'>
   /** Null on a standalone broker. */
-  readonly forwarder: Pick<Forwarder, 'askNode'> | null
+  readonly forwarder: Pick<RequestForwarder, 'askNode'> | null
   readonly fail: (error: unknown) => void
 }
 
@@ -34,7 +34,7 @@ export interface Marking {
   readonly onMarked: (partition: TopicPartition) => void
 }
 
-interface Errand {
+interface MarkerDelivery {
   readonly of: Marking
   readonly place: TopicPartition
   attempts: number
@@ -54,18 +54,18 @@ const checkedPerMs = 500
 const retryMsMax = 1_000
 
 export class MarkerSender {
-  readonly #parts: MarkerSenderParts
-  readonly #queues = new Map<NodeId, Errand[]>()
+  readonly #parts: MarkerSenderDeps
+  readonly #queues = new Map<NodeId, MarkerDelivery[]>()
   readonly #requests = new Map<NodeId, number>()
   /**
    * Failed markers that wait for a retry. Like the queues, this list is bounded by the partitions of decided
    * transactions, and each transactional id has at most one such transaction.
    */
-  #later: Errand[] = []
+  #later: MarkerDelivery[] = []
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: MarkerSenderParts) {
+  constructor(parts: MarkerSenderDeps) {
     this.#parts = parts
   }
 
@@ -89,7 +89,7 @@ export class MarkerSender {
     this.#queues.clear()
   }
 
-  #begin(errand: Errand): void {
+  #begin(errand: MarkerDelivery): void {
     if (this.#isClosed || errand.of.isOver()) return
     const store = this.#storeOf(errand)
     if (store === undefined) {
@@ -105,11 +105,11 @@ export class MarkerSender {
     else this.#enqueue(store.leader, errand)
   }
 
-  #storeOf({ place }: Errand): PartitionStore | undefined {
+  #storeOf({ place }: MarkerDelivery): PartitionStore | undefined {
     return this.#parts.storage.topicByName(place.topic)?.partitions[place.partition]
   }
 
-  async #writeHere(errand: Errand): Promise<void> {
+  async #writeHere(errand: MarkerDelivery): Promise<void> {
     try {
       this.#settle(errand, await this.#parts.writer.write(errand.place, errand.of.marker))
     } catch (error) {
@@ -117,7 +117,7 @@ export class MarkerSender {
     }
   }
 
-  #enqueue(node: NodeId, errand: Errand): void {
+  #enqueue(node: NodeId, errand: MarkerDelivery): void {
     const queue = this.#queues.get(node) ?? []
     this.#queues.set(node, queue)
     queue.push(errand)
@@ -133,7 +133,7 @@ export class MarkerSender {
     }
   }
 
-  async #ask(node: NodeId, errands: readonly Errand[]): Promise<void> {
+  async #ask(node: NodeId, errands: readonly MarkerDelivery[]): Promise<void> {
     try {
       const markers = errands.map(({ of: { marker }, place }) => ({
         ...marker,
@@ -157,14 +157,14 @@ export class MarkerSender {
     this.#flush(node)
   }
 
-  #settle(errand: Errand, error: KafkaErrorName): void {
+  #settle(errand: MarkerDelivery, error: KafkaErrorName): void {
     // INVALID_PRODUCER_EPOCH counts as success: the partition has a higher epoch only after some coordinator has
     // written this transaction's marker.
     if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#finish(errand)
     else this.#retry(errand)
   }
 
-  #finish({ of: marking, place }: Errand): void {
+  #finish({ of: marking, place }: MarkerDelivery): void {
     if (this.#isClosed || marking.isOver()) return
     try {
       marking.onMarked(place)
@@ -173,7 +173,7 @@ export class MarkerSender {
     }
   }
 
-  #retry(errand: Errand): void {
+  #retry(errand: MarkerDelivery): void {
     if (this.#isClosed) return
     const delayMs = backoffMs(errand.attempts, checkMs, retryMsMax)
     errand.notBeforeMs = this.#parts.clock.monotonicMs() + delayMs

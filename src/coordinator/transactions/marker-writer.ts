@@ -7,9 +7,9 @@ import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { PartitionStore, Storage, TransactionMarker } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { TopicPartition } from './requests.ts'
-import { Verifications } from './verifications.ts'
+import { TransactionVerifications } from './verifications.ts'
 
-export interface MarkerWriterParts {
+export interface MarkerWriterDeps {
   readonly storage: Pick<Storage, 'topicByName' | 'nodeId' | 'history'>
   /** Markers for `__consumer_offsets` go through the group coordinator, which orders the writes to that log. */
   readonly groups: { appendMarker(partition: number, marker: TransactionMarker): Promise<KafkaErrorName> }
@@ -19,19 +19,19 @@ export interface MarkerWriterParts {
 const underWayMax = 100_000
 
 export class MarkerWriter {
-  readonly #parts: MarkerWriterParts
+  readonly #parts: MarkerWriterDeps
   readonly #underWay = new Map<string, Promise<KafkaErrorName>>()
-  readonly #verifications = new WeakMap<PartitionStore, Verifications>()
+  readonly #verifications = new WeakMap<PartitionStore, TransactionVerifications>()
 
-  constructor(parts: MarkerWriterParts) {
+  constructor(parts: MarkerWriterDeps) {
     this.#parts = parts
   }
 
   /** The pending verifications of a data partition. The group coordinator keeps those of `__consumer_offsets`. */
-  verificationsOf(store: PartitionStore): Verifications {
+  verificationsOf(store: PartitionStore): TransactionVerifications {
     const known = this.#verifications.get(store)
     if (known !== undefined) return known
-    const verifications = new Verifications()
+    const verifications = new TransactionVerifications()
     this.#verifications.set(store, verifications)
     return verifications
   }

@@ -1,7 +1,7 @@
 /** Read-only queries about transactions, for admin requests and partition leaders. */
 import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { CommitHistory } from './commit-history.ts'
+import { TransactionCommitHistory } from './commit-history.ts'
 import { eachPartition, hasPartition } from './partition-sets.ts'
 import type { DescribedTransaction, ListedTransaction, ListFilter, TopicPartition } from './requests.ts'
 import { isDecided, type Transaction } from './state.ts'
@@ -57,14 +57,14 @@ export interface LedLog {
 /** A transaction as the leader of one of its partitions knows it. */
 export type OpenInPartition = EndedTransaction & TopicPartition
 
-export interface TransactionFate {
+export interface TransactionStatus {
   /** The transaction's timeout if its coordinator is going to end it in that partition; otherwise -1. */
   readonly timeoutMs: number
   readonly isCommitted: boolean
 }
 
 /** Returns one result for each entry of `open`, in order. */
-export function fatesOf(transactions: Iterable<Transaction>, open: readonly OpenInPartition[]): TransactionFate[] {
+export function statusesOf(transactions: Iterable<Transaction>, open: readonly OpenInPartition[]): TransactionStatus[] {
   const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
   for (const { stored } of transactions) {
     if (stored === null) continue
@@ -77,7 +77,7 @@ export function fatesOf(transactions: Iterable<Transaction>, open: readonly Open
     // marker.
     const isCurrent = stored.producerId !== one.producerId || stored.producerEpoch >= one.producerEpoch
     if (isCurrent && hasPartition(stored.partitions, one)) return { timeoutMs: stored.timeoutMs, isCommitted: false }
-    const commits = new CommitHistory()
+    const commits = new TransactionCommitHistory()
     commits.note(stored)
     return { timeoutMs: -1, isCommitted: commits.has(one) }
   })

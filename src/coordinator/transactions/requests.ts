@@ -22,7 +22,7 @@ export interface InitRequest {
   readonly present: ProducerIdentity | null
 }
 
-export interface InitAnswer extends ProducerIdentity {
+export interface InitResult extends ProducerIdentity {
   readonly error: KafkaErrorName
 }
 
@@ -36,7 +36,7 @@ export interface AddPartitionsRequest extends ProducerIdentity {
   readonly version: number
 }
 
-export interface AddPartitionsAnswer {
+export interface AddPartitionsResult {
   /** One error for each partition, in request order. */
   readonly errors: readonly KafkaErrorName[]
 }
@@ -49,7 +49,7 @@ export interface EndRequest extends ProducerIdentity {
 }
 
 /** Carries the producer id and epoch for the next transaction. Both are -1 if there are none to report. */
-export interface EndAnswer extends ProducerIdentity {
+export interface EndResult extends ProducerIdentity {
   readonly error: KafkaErrorName
 }
 

@@ -5,13 +5,13 @@
 
 import type { Offset } from '../../base/ids.ts'
 import type { EndedTransaction } from '../../objects/holes.ts'
-import { CommitHistory } from './commit-history.ts'
+import { TransactionCommitHistory } from './commit-history.ts'
 import type { StoredTransaction, TransactionRecord } from './transaction-record.ts'
 
-export class RestoredOutcomes {
+export class RestoredTransactionOutcomes {
   readonly #restoredEnd: () => Offset | null
   readonly #newest = new Map<number, StoredTransaction>()
-  readonly #commits = new CommitHistory()
+  readonly #commits = new TransactionCommitHistory()
 
   constructor(restoredEnd: () => Offset | null) {
     this.#restoredEnd = restoredEnd

@@ -12,55 +12,59 @@ import { momentOf } from '../../engine/api/deadline.ts'
 import type { TransactionNews } from '../../engine/api/events.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { Deadlines, type Timed } from '../state/deadlines.ts'
-import type { Live, StateLog } from '../state/state-log.ts'
-import type { StatePart } from '../state/state-topic.ts'
-import type { TransactionAnswer, TransactionEffect, TransactionEvent } from './events.ts'
+import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
+import type { CoordinatorStateLog, Live } from '../state/state-log.ts'
+import type { StateShard } from '../state/state-topic.ts'
+import type { TransactionEffect, TransactionEvent, TransactionResult } from './events.ts'
 import type { MarkerSender } from './marker-sender.ts'
-import type { RestoredOutcomes } from './restored-outcomes.ts'
+import type { RestoredTransactionOutcomes } from './restored-outcomes.ts'
 import { isBusy, isKept, newTransaction, type Transaction, type TransactionSettings } from './state.ts'
 import { nextDeadlineMs, stepTransaction } from './transaction.ts'
 import type { TransactionRecord } from './transaction-record.ts'
 import { expiryMs } from './writes.ts'
 
-export interface TransactionPartParts {
+export interface TransactionShardDeps {
   readonly clock: Clock
   readonly settings: TransactionSettings
   /** Creates the state log. `live` supplies the transactions' current records for a rewrite. */
-  readonly log: (live: () => Iterable<Live<TransactionRecord>>) => StateLog<TransactionRecord>
+  readonly log: (live: () => Iterable<Live<TransactionRecord>>) => CoordinatorStateLog<TransactionRecord>
   readonly markers: Pick<MarkerSender, 'send'>
   /** The shard's partition of `__transaction_state`. The epoch is -1 once another node leads that partition. */
   readonly place: () => { readonly index: number; readonly leaderEpoch: number }
   /** The partition's leader epoch. Data partitions use it to fence the markers of a former coordinator. */
   readonly coordinatorEpoch: () => number
   /** The outcomes in the part of the log that was restored from the object store. */
-  readonly restored: RestoredOutcomes
-  readonly answer: (request: number, answer: TransactionAnswer) => void
+  readonly restored: RestoredTransactionOutcomes
+  readonly answer: (request: number, answer: TransactionResult) => void
   readonly onNews: (transactionalId: string, news: TransactionNews) => void
   readonly fail: (error: unknown) => void
 }
 
 /** A transaction event without its time, which the shard adds. */
-export type Happening = TransactionEvent extends infer E ? (E extends TransactionEvent ? Omit<E, 'at'> : never) : never
+export type UntimedTransactionEvent = TransactionEvent extends infer E
+  ? E extends TransactionEvent
+    ? Omit<E, 'at'>
+    : never
+  : never
 
-interface Kept extends Timed {
+interface TransactionEntry extends Timed {
   readonly transaction: Transaction
   /** Callbacks to run when the transaction has no write or markers in flight. */
   readonly onRest: Set<() => void>
 }
 
-export class TransactionPart implements StatePart {
-  readonly #parts: TransactionPartParts
-  readonly #log: StateLog<TransactionRecord>
-  readonly #deadlines: Deadlines<Kept>
-  readonly #kept = new Map<string, Kept>()
+export class TransactionShard implements StateShard {
+  readonly #parts: TransactionShardDeps
+  readonly #log: CoordinatorStateLog<TransactionRecord>
+  readonly #deadlines: DeadlineTimers<TransactionEntry>
+  readonly #kept = new Map<string, TransactionEntry>()
   #isLoaded = false
   #closed = false
 
-  constructor(parts: TransactionPartParts) {
+  constructor(parts: TransactionShardDeps) {
     this.#parts = parts
     const { clock, fail } = parts
-    this.#deadlines = new Deadlines({
+    this.#deadlines = new DeadlineTimers({
       clock,
       nextMs: kept => nextDeadlineMs(kept.transaction),
       onDue: kept => this.#step(kept.transaction, { do: 'time' }),
@@ -78,11 +82,11 @@ export class TransactionPart implements StatePart {
     return this.#isLoaded
   }
 
-  get restored(): RestoredOutcomes {
+  get restored(): RestoredTransactionOutcomes {
     return this.#parts.restored
   }
 
-  get place(): ReturnType<TransactionPartParts['place']> {
+  get place(): ReturnType<TransactionShardDeps['place']> {
     return this.#parts.place()
   }
 
@@ -114,7 +118,7 @@ export class TransactionPart implements StatePart {
   }
 
   /** Delivers an event to a transaction. Responses arrive through the `answer` callback, now or later. */
-  tell(transactionalId: string, happening: Happening): void {
+  tell(transactionalId: string, happening: UntimedTransactionEvent): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
     this.#step(this.look(transactionalId), happening)
   }
@@ -157,7 +161,7 @@ export class TransactionPart implements StatePart {
     if (value === null) this.#kept.delete(transactionalId)
   }
 
-  #step(transaction: Transaction, happening: Happening): void {
+  #step(transaction: Transaction, happening: UntimedTransactionEvent): void {
     const effects = stepTransaction(transaction, { at: momentOf(this.#parts.clock), ...happening } as TransactionEvent)
     if (isKept(transaction)) {
       const kept = this.#keep(transaction)
@@ -195,7 +199,7 @@ export class TransactionPart implements StatePart {
     }
   }
 
-  #keep(transaction: Transaction): Kept {
+  #keep(transaction: Transaction): TransactionEntry {
     const { transactionalId } = transaction
     const kept = this.#kept.get(transactionalId) ?? {
       transaction,

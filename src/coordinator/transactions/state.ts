@@ -12,7 +12,7 @@ import type { TransactionNews } from '../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { RequestNumber } from './events.ts'
 import type { PartitionsLeft } from './partition-sets.ts'
-import type { AddPartitionsAnswer, EndAnswer, InitAnswer } from './requests.ts'
+import type { AddPartitionsResult, EndResult, InitResult } from './requests.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
 export interface TransactionSettings {
@@ -56,9 +56,9 @@ export interface Write {
 
 /** The response or event to send when the write is durable. */
 export type AfterWrite =
-  | { readonly of: 'init'; readonly request: RequestNumber; readonly answer: InitAnswer }
-  | { readonly of: 'add'; readonly request: RequestNumber; readonly answer: AddPartitionsAnswer }
-  | { readonly of: 'end'; readonly request: RequestNumber; readonly answer: EndAnswer }
+  | { readonly of: 'init'; readonly request: RequestNumber; readonly answer: InitResult }
+  | { readonly of: 'add'; readonly request: RequestNumber; readonly answer: AddPartitionsResult }
+  | { readonly of: 'end'; readonly request: RequestNumber; readonly answer: EndResult }
   /**
    * The previous producer's transaction is being aborted. A new producer's request gets CONCURRENT_TRANSACTIONS, so
    * that it retries after the abort.

@@ -4,36 +4,36 @@
  */
 import { invariant } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Moment, RequestNumber, TransactionAnswer, TransactionEffect } from './events.ts'
+import type { Moment, RequestNumber, TransactionEffect, TransactionResult } from './events.ts'
 import type { ProducerIdentity } from './requests.ts'
 import type { AfterWrite, Transaction } from './state.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-export interface Turn {
+export interface StepContext {
   readonly transaction: Transaction
   readonly at: Moment
   readonly effects: TransactionEffect[]
 }
 
-export function answer({ effects }: Turn, request: RequestNumber, given: TransactionAnswer): void {
+export function respond({ effects }: StepContext, request: RequestNumber, given: TransactionResult): void {
   effects.push({ do: 'answer', request, answer: given })
 }
 
 /** Responds to an `init` or `end` request. */
-export function answerIdentity(
-  turn: Turn,
+export function respondWithIdentity(
+  turn: StepContext,
   request: RequestNumber,
   error: KafkaErrorName,
   { producerId, producerEpoch }: ProducerIdentity = nobody,
 ): void {
-  answer(turn, request, { error, producerId, producerEpoch })
+  respond(turn, request, { error, producerId, producerEpoch })
 }
 
 export const nobody: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
 
 /** Starts a write. `formerEpoch` becomes the transaction's `formerEpoch` once `value` is durable. */
 export function write(
-  { transaction, effects }: Turn,
+  { transaction, effects }: StepContext,
   value: StoredTransaction | null,
   then: AfterWrite,
   formerEpoch: number = transaction.formerEpoch,

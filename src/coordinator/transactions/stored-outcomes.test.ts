@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildBatch } from '../../wire/build-batch.ts'
-import { StoredOutcomes } from './stored-outcomes.ts'
+import { StoredTransactionOutcomes } from './stored-outcomes.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 import { encodeTransactionRecord } from './transactions-format.ts'
 
@@ -9,8 +9,8 @@ const partitions = new Map([['t', new Set([0])]])
 const none = { previousProducerId: -1, nextProducerId: -1, timeoutMs: 60_000, partitions }
 
 /** A log with these changes of one transactional id. */
-function outcomesOf(...changes: readonly Omit<StoredTransaction, keyof typeof none>[]): StoredOutcomes {
-  const outcomes = new StoredOutcomes()
+function outcomesOf(...changes: readonly Omit<StoredTransaction, keyof typeof none>[]): StoredTransactionOutcomes {
+  const outcomes = new StoredTransactionOutcomes()
   const records = changes.map(change => {
     const { key, value } = encodeTransactionRecord({ transactionalId: 'x', value: { ...none, ...change } })
     return { key, value, timestampMs: change.updatedMs }
@@ -57,7 +57,7 @@ test('where the epoch is raised with each transaction, that tells it', () => {
 })
 
 test('a log that is damaged tells what is left of it', () => {
-  const outcomes = new StoredOutcomes()
+  const outcomes = new StoredTransactionOutcomes()
   outcomes.note(0, buildBatch([{ key: Buffer.from([0]), value: Buffer.from('nothing of ours'), timestampMs: 1 }]))
   outcomes.note(0, buildBatch([{ value: 'without a key', timestampMs: 1 }]))
   assert.equal(outcomes.isCommitted({ producerId: 1, producerEpoch: 0, openMs: 1 }), false)

@@ -8,14 +8,14 @@ import type { EndedTransaction, TransactionOutcomes } from '../../objects/holes.
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { batchHeaderBytes, codecMask, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
-import { CommitHistory } from './commit-history.ts'
+import { TransactionCommitHistory } from './commit-history.ts'
 import { decodeTransactionRecord } from './transactions-format.ts'
 
-export class StoredOutcomes implements TransactionOutcomes {
-  readonly #logs = new Map<number, CommitHistory>()
+export class StoredTransactionOutcomes implements TransactionOutcomes {
+  readonly #logs = new Map<number, TransactionCommitHistory>()
 
   note(log: number, batches: Buffer): void {
-    const commits = this.#logs.get(log) ?? new CommitHistory()
+    const commits = this.#logs.get(log) ?? new TransactionCommitHistory()
     this.#logs.set(log, commits)
     for (let at = 0; at + batchHeaderBytes <= batches.length; ) {
       const header = readBatchHeader(batches, at)

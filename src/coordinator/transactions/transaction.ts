@@ -12,12 +12,12 @@ import { end } from './end.ts'
 import type { TransactionEffect, TransactionEvent } from './events.ts'
 import { init } from './init-producer.ts'
 import { isDecided, isExhausted, isKept, type Transaction } from './state.ts'
-import { answer, type Turn } from './step-context.ts'
+import { respond, type StepContext } from './step-context.ts'
 import { completeWhenMarked, expire, loaded, marked, onTime, refuse, settle } from './writes.ts'
 
 /** Advances the transactional id by one event. The driver performs the effects in order. */
 export function stepTransaction(transaction: Transaction, event: TransactionEvent): TransactionEffect[] {
-  const turn: Turn = { transaction, at: event.at, effects: [] }
+  const turn: StepContext = { transaction, at: event.at, effects: [] }
   if (transaction.closed === null) perform(turn, event)
   else if ('request' in event) refuseRequest(turn, event, transaction.closed)
   check(transaction)
@@ -34,7 +34,7 @@ export function wantsFreshId({ stored }: Transaction): boolean {
   return stored === null || isExhausted(stored.producerEpoch)
 }
 
-function perform(turn: Turn, event: TransactionEvent): void {
+function perform(turn: StepContext, event: TransactionEvent): void {
   switch (event.do) {
     case 'init':
       init(turn, event.request, event.init, event.freshId)
@@ -70,7 +70,7 @@ function perform(turn: Turn, event: TransactionEvent): void {
 }
 
 /** A write in flight may still become durable, but this coordinator will not acknowledge it. */
-function close(turn: Turn, error: KafkaErrorName): void {
+function close(turn: StepContext, error: KafkaErrorName): void {
   const { transaction } = turn
   if (transaction.writing !== null) refuse(turn, transaction.writing.then, error)
   transaction.writing = null
@@ -79,12 +79,12 @@ function close(turn: Turn, error: KafkaErrorName): void {
 }
 
 function refuseRequest(
-  turn: Turn,
+  turn: StepContext,
   event: Extract<TransactionEvent, { readonly request: number }>,
   error: KafkaErrorName,
 ): void {
-  if (event.do === 'add') answer(turn, event.request, { errors: event.add.partitions.map(() => error) })
-  else answer(turn, event.request, { error, producerId: -1, producerEpoch: -1 })
+  if (event.do === 'add') respond(turn, event.request, { errors: event.add.partitions.map(() => error) })
+  else respond(turn, event.request, { error, producerId: -1, producerEpoch: -1 })
 }
 
 function check(transaction: Transaction): void {

@@ -8,7 +8,7 @@ import type { TransactionMarker } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from './requests.ts'
 
-interface Question {
+interface VerificationAttempt {
   readonly producerEpoch: number
   isOvertaken: boolean
 }
@@ -16,8 +16,8 @@ interface Question {
 /** The maximum number of attempts for one verification. A retry happens only if another marker has arrived. */
 const questionsMax = 3
 
-export class Verifications {
-  readonly #underWay = new Map<number, Set<Question>>()
+export class TransactionVerifications {
+  readonly #underWay = new Map<number, Set<VerificationAttempt>>()
   /** The number of marker writes in flight, by producer id. */
   readonly #ending = new Map<number, number>()
 

@@ -15,10 +15,10 @@ export interface TransactionVerifier {
    * - INVALID_PRODUCER_EPOCH or INVALID_PRODUCER_ID_MAPPING.
    * - NOT_ENOUGH_REPLICAS: no coordinator is available at present.
    */
-  verify(question: TransactionQuestion): Promise<KafkaErrorName>
+  verify(question: VerificationRequest): Promise<KafkaErrorName>
 }
 
-export interface TransactionQuestion {
+export interface VerificationRequest {
   readonly transactionalId: string
   readonly producerId: number
   readonly producerEpoch: number

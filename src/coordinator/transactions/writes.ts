@@ -10,14 +10,14 @@ import type { RequestNumber } from './events.ts'
 import { copyOf, noPartitions, takePartition } from './partition-sets.ts'
 import type { TopicPartition } from './requests.ts'
 import { type AfterWrite, epochMax, isDecided, type Transaction } from './state.ts'
-import { answer, answerIdentity, type Turn, write } from './step-context.ts'
+import { respond, respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
 /** The retry delay for a failed write that the coordinator started itself (a completion or an abort). */
 const retryMs = 1_000
 
 /** Handles the outcome of the write in flight. */
-export function settle(turn: Turn, error: KafkaErrorName): void {
+export function settle(turn: StepContext, error: KafkaErrorName): void {
   const { transaction } = turn
   const { writing } = transaction
   if (writing === null) return
@@ -37,16 +37,16 @@ export function settle(turn: Turn, error: KafkaErrorName): void {
   if (isDecided(transaction)) mark(turn)
 }
 
-function fulfil(turn: Turn, then: AfterWrite): void {
+function fulfil(turn: StepContext, then: AfterWrite): void {
   switch (then.of) {
     case 'init':
     case 'add':
     case 'end':
-      answer(turn, then.request, then.answer)
+      respond(turn, then.request, then.answer)
       return
     case 'fence':
       turn.effects.push({ do: 'tell', news: then.news })
-      if (then.request !== null) answerIdentity(turn, then.request, 'CONCURRENT_TRANSACTIONS')
+      if (then.request !== null) respondWithIdentity(turn, then.request, 'CONCURRENT_TRANSACTIONS')
       return
     case 'expiry':
       turn.effects.push({ do: 'tell', news: { of: 'expired' } })
@@ -59,17 +59,17 @@ function fulfil(turn: Turn, then: AfterWrite): void {
 }
 
 /** Fails the request that waits for a write that will not complete. */
-export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
+export function refuse(turn: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'add':
-      answer(turn, then.request, { errors: then.answer.errors.map(() => error) })
+      respond(turn, then.request, { errors: then.answer.errors.map(() => error) })
       return
     case 'init':
     case 'end':
-      answerIdentity(turn, then.request, error)
+      respondWithIdentity(turn, then.request, error)
       return
     case 'fence':
-      if (then.request !== null) answerIdentity(turn, then.request, error)
+      if (then.request !== null) respondWithIdentity(turn, then.request, error)
       return
     case 'completion':
     case 'expiry':
@@ -91,7 +91,7 @@ function forClient(error: KafkaErrorName): KafkaErrorName {
 }
 
 /** Sends the markers of a decided transaction to all of its partitions. */
-function mark(turn: Turn): void {
+function mark(turn: StepContext): void {
   const { transaction, effects } = turn
   const { producerId, producerEpoch, state, partitions, version } = transaction.stored as StoredTransaction
   transaction.unmarked = copyOf(partitions)
@@ -106,11 +106,11 @@ function mark(turn: Turn): void {
   completeWhenMarked(turn)
 }
 
-export function marked({ transaction }: Turn, partition: TopicPartition): void {
+export function marked({ transaction }: StepContext, partition: TopicPartition): void {
   takePartition(transaction.unmarked, partition)
 }
 
-export function completeWhenMarked(turn: Turn): void {
+export function completeWhenMarked(turn: StepContext): void {
   const { transaction, at } = turn
   const { stored, unmarked, writing } = transaction
   if (stored === null || !isDecided(transaction) || unmarked.size > 0 || writing !== null) return
@@ -132,7 +132,7 @@ export function completeWhenMarked(turn: Turn): void {
  * new epoch when it calls InitProducerId again.
  */
 export function fence(
-  turn: Turn,
+  turn: StepContext,
   stored: StoredTransaction,
   request: RequestNumber | null,
   news: TransactionNews,
@@ -142,7 +142,7 @@ export function fence(
 }
 
 /** Resumes the transaction after the whole log has been replayed. */
-export function loaded(turn: Turn, isTorn: boolean): void {
+export function loaded(turn: StepContext, isTorn: boolean): void {
   const { transaction, at } = turn
   const { stored } = transaction
   transaction.formerEpoch = formerEpochOf(stored)
@@ -166,7 +166,7 @@ function formerEpochOf(stored: StoredTransaction | null): number {
   return stored.producerEpoch === 0 ? epochMax - 1 : stored.producerEpoch - 1
 }
 
-export function onTime(turn: Turn): void {
+export function onTime(turn: StepContext): void {
   const { transaction, at } = turn
   const { stored, writing, deadlineMs } = transaction
   if (stored === null || writing !== null || at.monotonicMs < deadlineMs) return
@@ -179,12 +179,12 @@ export function onTime(turn: Turn): void {
   }
 }
 
-function startClock({ transaction, at }: Turn): void {
+function startClock({ transaction, at }: StepContext): void {
   const { stored } = transaction
   transaction.deadlineMs = stored?.state === 'Ongoing' ? at.monotonicMs + stored.timeoutMs : Number.POSITIVE_INFINITY
 }
 
-export function expire(turn: Turn): void {
+export function expire(turn: StepContext): void {
   const { transaction, at } = turn
   if (at.nowMs < (expiryMs(transaction) ?? Number.POSITIVE_INFINITY)) return
   write(turn, null, { of: 'expiry' })

@@ -7,7 +7,7 @@ import type { Outcome } from '../../cluster/outcome.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../../config/configs.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
-export interface BrokerConfigStoreParts {
+export interface BrokerConfigStoreDeps {
   /** Returns null during crash recovery. */
   readonly metadata: () => Metadata | null
   /** Proposes a command, after raising the feature level if needed. */
@@ -16,10 +16,10 @@ export interface BrokerConfigStoreParts {
 
 export class BrokerConfigStore {
   /** Exposed because group configs are read and changed through the same functions. */
-  readonly parts: BrokerConfigStoreParts
+  readonly parts: BrokerConfigStoreDeps
   readonly #known = new Map<NodeId, DynamicConfigs>()
 
-  constructor(parts: BrokerConfigStoreParts) {
+  constructor(parts: BrokerConfigStoreDeps) {
     this.parts = parts
   }
 

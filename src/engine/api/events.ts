@@ -6,13 +6,13 @@ import type { NodeId } from '../../base/ids.ts'
 import type { ClusterNote, ClusterProblem } from './cluster-findings.ts'
 
 /** The client that sent the request. */
-export interface Asker {
+export interface Requester {
   readonly clientId: string | null
   readonly address: string
 }
 
 export type BrokerEvent =
-  | (AskedEvent & { readonly by: Asker })
+  | (RequestedEvent & { readonly by: Requester })
   | RetentionEvent
   | ClusterEvent
   | CompactionEvent
@@ -65,7 +65,7 @@ interface Offsets {
 }
 
 /** A change that a client requested and that succeeded. */
-export type AskedEvent =
+export type RequestedEvent =
   | { readonly event: 'topic created'; readonly topic: string; readonly partitions: number; readonly configs: Configs }
   | { readonly event: 'topic grown'; readonly topic: string; readonly from: number; readonly partitions: number }
   /** `configs` has the new values by name; null means the default. */
@@ -127,7 +127,7 @@ export type GroupNews =
   | {
       readonly of: 'gone'
       readonly member: MemberName
-      readonly why: Farewell
+      readonly why: MemberRemovalReason
       /** The reason that the client gave, if it left voluntarily. */
       readonly reason: string | null
     }
@@ -140,7 +140,7 @@ export type GroupNews =
   /** Offsets have expired. `isEnd` is true if the group was deleted with its last offsets. */
   | { readonly of: 'expired'; readonly offsets: number; readonly isEnd: boolean }
 
-export type Farewell =
+export type MemberRemovalReason =
   | 'left'
   | 'session timeout'
   | 'join timeout'

@@ -2,7 +2,7 @@
  * Classifies errors: which ones stop the process, which fail only the current request or task, and which of those can
  * be retried.
  */
-import { isPassing, systemCode, TidelogError } from '../../base/errors.ts'
+import { isTransient, systemCode, TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 
 /** After a broken invariant or a failed sync, any further response could be wrong. */
@@ -15,7 +15,7 @@ export function isFatal(error: unknown): boolean {
  * retry.
  */
 export function isWorthARetry(error: unknown): boolean {
-  return (error instanceof TidelogError && error.code === 'OVERLOADED') || isPassing(error)
+  return (error instanceof TidelogError && error.code === 'OVERLOADED') || isTransient(error)
 }
 
 /** Whether a metadata change was not accepted or has an unknown outcome, because the quorum is unavailable or slow. */

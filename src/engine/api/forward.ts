@@ -16,7 +16,7 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { Storage } from './storage.ts'
 
-export interface ForwardParts {
+export interface ForwardDeps {
   readonly storage: Pick<Storage, 'onChange' | 'nodeId' | 'isLeased'>
   readonly clock: Clock
   readonly calls: Calls
@@ -33,7 +33,7 @@ export interface Forwarded<A extends Api> {
 }
 
 /** Whether a request was delivered. `unknown` means that it may have arrived. */
-export type Fate = 'arrived' | 'unsent' | 'unknown'
+export type DeliveryStatus = 'arrived' | 'unsent' | 'unknown'
 
 /**
  * A request fails after this long without a responding leader. That is enough to elect a new leader if one is
@@ -45,10 +45,10 @@ const checkMs = 500
 const retryMs = 20
 const clientId = 'tidelog'
 
-export class Forwarder {
-  readonly #parts: ForwardParts
+export class RequestForwarder {
+  readonly #parts: ForwardDeps
 
-  constructor(parts: ForwardParts) {
+  constructor(parts: ForwardDeps) {
     this.#parts = parts
   }
 
@@ -89,7 +89,12 @@ export class Forwarder {
   }
 
   /** Sends a request without retries. The response only confirms that it arrived. */
-  async tellNode<A extends Api>(nodeId: NodeId, api: A, body: Draft<A['request']>, waitMs: number): Promise<Fate> {
+  async tellNode<A extends Api>(
+    nodeId: NodeId,
+    api: A,
+    body: Draft<A['request']>,
+    waitMs: number,
+  ): Promise<DeliveryStatus> {
     const frame = frameOf(api, newestOf(api), body)
     try {
       await this.#parts.calls.call(nodeId, frame, waitMs)

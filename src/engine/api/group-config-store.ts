@@ -41,7 +41,7 @@ export interface GroupConfigChange<Refusal> {
   readonly onChanged?: (before: Configs, after: Configs) => void
 }
 
-export interface GroupConfigStoreParts {
+export interface GroupConfigStoreDeps {
   /** Returns null during crash recovery. */
   readonly metadata: () => Metadata | null
   readonly propose: (command: Command) => Promise<Outcome>
@@ -51,12 +51,12 @@ export interface GroupConfigStoreParts {
 const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
-  readonly #parts: GroupConfigStoreParts
+  readonly #parts: GroupConfigStoreDeps
   readonly #listeners = new Set<() => void>()
   #followed = { stored: nothingStored, changes: 0 }
   #raising: Promise<LevelRefusal | null> | null = null
 
-  constructor(parts: GroupConfigStoreParts) {
+  constructor(parts: GroupConfigStoreDeps) {
     this.#parts = parts
   }
 

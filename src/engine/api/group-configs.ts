@@ -19,7 +19,7 @@ export function groupConfigsOf(storage: ConfigStorage): GroupConfigStore {
   return store
 }
 
-export interface GroupConfigParts {
+export interface GroupConfigDeps {
   readonly storage: ConfigStorage
   readonly configs: Pick<BrokerConfigs, 'given'>
 }
@@ -33,7 +33,7 @@ interface Parsed {
 const parsed = new WeakMap<object, Parsed>()
 
 /** Cheap enough for every request. The result is the same object until the group's or the broker's configs change. */
-export function groupConfigOf({ storage, configs: { given } }: GroupConfigParts, groupId: string): GroupConfig {
+export function groupConfigOf({ storage, configs: { given } }: GroupConfigDeps, groupId: string): GroupConfig {
   const dynamic = storage.brokerConfigs.of(storage.nodeId)
   if (parsed.get(given)?.dynamic !== dynamic) parsed.set(given, { dynamic, byOverrides: new WeakMap() })
   const { byOverrides } = parsed.get(given)!
@@ -51,7 +51,7 @@ export type GroupConfigValues = { readonly [Name in GroupConfigName]?: string | 
  * shortly.
  */
 export function setGroupConfigs(
-  { storage, configs: { given } }: GroupConfigParts,
+  { storage, configs: { given } }: GroupConfigDeps,
   groupId: string,
   values: GroupConfigValues,
   defaults: GroupConfigValues = {},

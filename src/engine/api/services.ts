@@ -56,7 +56,7 @@ export interface Piece {
   readonly data: Buffer
 }
 
-export interface Vouched {
+export interface ReplicaConfirmation {
   readonly version: number
   readonly bytes: number
   readonly checksum: number
@@ -103,7 +103,7 @@ export interface UploadService {
 export interface ReplicaReceiver {
   take(staged: Staged, piece: Piece): Promise<KafkaErrorName>
   /** Confirms that this node has a complete replica, by returning its disk id and incarnation. Null if it has none. */
-  vouch(staged: Staged, said: Vouched): Promise<{ diskId: DiskId; incarnation: number } | null>
+  vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null>
 }
 
 export interface RecoveryService {

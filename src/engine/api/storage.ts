@@ -6,7 +6,7 @@
  * log go to its leader, or for consumers also to a read replica. Offsets reported by other nodes may be stale.
  */
 
-import type { Backups } from '../../backup/backups.ts'
+import type { BackupService } from '../../backup/backups.ts'
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { PartitionId, SealReason, SegmentState } from '../../chain/segment.ts'
@@ -120,7 +120,7 @@ export interface Storage {
   quorum(): Quorum
   readonly health: Health
   /** The broker calls this to supply the way to read segments of which this node has no replica. */
-  readElsewhere(others: OtherCopies): void
+  readElsewhere(others: RemoteReplicas): void
   /** Receives the segments that other nodes have compacted. */
   readonly compactor: { readonly received: ReplicaReceiver }
   /** What other nodes need from this one to repair a corrupt replica. */
@@ -136,7 +136,7 @@ export interface Storage {
   /** Null without an object store. */
   readonly diskless: { reachesStore(volume: string): Promise<boolean> } | null
   readonly history: History
-  readonly backups: Backups
+  readonly backups: BackupService
   /** Null without an object store. */
   sweeping(): Sweeping | null
   readonly recovery: RecoveryService
@@ -196,7 +196,7 @@ export interface History {
 }
 
 /** Reads segment replicas on other nodes. Each method returns null if none of `holders` supplied a result in time. */
-export interface OtherCopies {
+export interface RemoteReplicas {
   /** Omitted if nothing is compacted or uploaded. */
   readonly ask?: AskNode
   /** The transactions of the whole segment that contains the offset `within`. */
@@ -210,7 +210,7 @@ export interface OtherCopies {
     holders: readonly NodeId[],
     request: ReadRequest,
     onRefusal?: (error: KafkaErrorName) => void,
-  ): Promise<CopyRead | null>
+  ): Promise<ReplicaRead | null>
   /**
    * Finds a record by timestamp in the segment that contains the offset `within`. A null timestamp finds the highest
    * one.
@@ -223,7 +223,7 @@ export interface OtherCopies {
   ): Promise<FoundRecord | 'nothing' | null>
 }
 
-export type CopyRead = Pick<ReadOutcome, 'records'>
+export type ReplicaRead = Pick<ReadOutcome, 'records'>
 
 export interface TopicSpec {
   readonly name: string

@@ -6,7 +6,7 @@ import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
 import { replaceFile } from '../../log/whole-file.ts'
-import { StagedCopies } from '../../node/staged-copies.ts'
+import { StagedReplicas } from '../../node/staged-copies.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { Compactor } from './compactor.ts'
 
@@ -19,7 +19,7 @@ test('what the life before compacted is judged by records of this boot only', as
   await disk.makeDirectory(folder)
   const path = segmentPath(folder, former)
   for (const ending of ['log', 'seal']) await replaceFile(disk, `${path}.${ending}`, [Buffer.from('x')])
-  const staged = new StagedCopies({ disk, descriptors: store.descriptors })
+  const staged = new StagedReplicas({ disk, descriptors: store.descriptors })
   staged.addFormer(former)
 
   // Registered by the leader's word: nothing of the metadata's log has come yet.

@@ -14,9 +14,9 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
+  isDiskless,
   isReleased,
   isReplica,
-  isStored,
   type PartitionId,
   type Partition as PartitionRecord,
   type Replica,
@@ -33,32 +33,32 @@ import type { Compute } from '../../io/compute.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { StepMeter } from '../../io/steps.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
-import { type Made, runRound, Unwanted } from '../../log/compaction/round.ts'
+import { type CompactedSegment, runRound, SegmentDeleted } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import { newestBatch } from '../../log/producers.ts'
 import type { Node } from '../../node/node.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { BrokerEvent } from '../api/events.ts'
 import { canWait, isFatal, isUndecided } from '../api/faults.ts'
-import type { OtherCopies, PartitionStore, Topic } from '../api/storage.ts'
-import type { RewriteParts } from '../rewriting/rewrite.ts'
-import { compactsHere, type PlannerParts, placeOf, prospectOf } from './planner.ts'
-import { ReceivedCopies } from './replica-receiver.ts'
-import { GivenCopies } from './replica-sender.ts'
+import type { PartitionStore, RemoteReplicas, Topic } from '../api/storage.ts'
+import type { SegmentRewriteDeps } from '../rewriting/rewrite.ts'
+import { compactsHere, type PlannerDeps, placeOf, prospectOf } from './planner.ts'
+import { CompactedReplicaReceiver } from './replica-receiver.ts'
+import { CompactedReplicaSender } from './replica-sender.ts'
 import { prepareStore, roundStoreOf } from './round-store.ts'
 
-export interface CompactorParts {
+export interface CompactorDeps {
   readonly store: LogStore
-  readonly copies: StoredCopies
+  readonly copies: LocalReplicas
   readonly compute: Compute
   /** Undefined for the defaults. */
   readonly settings: CompactionSettings | undefined
   readonly node: () => Node
   /** Returns null if there are no other nodes. */
-  readonly others: () => OtherCopies | null
+  readonly others: () => RemoteReplicas | null
   readonly topics: () => readonly Topic[]
   /** Omitted without an object store. */
-  readonly rewriting?: RewriteParts | undefined
+  readonly rewriting?: SegmentRewriteDeps | undefined
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void
@@ -105,8 +105,8 @@ const freeBytesMin = 64 << 20
 export class Compactor {
   counts: CompactionCounts = { rounds: 0, segments: 0, records: 0, bytes: 0 }
   /** Receives the segments that other nodes have compacted. */
-  readonly received: ReceivedCopies
-  readonly #parts: CompactorParts
+  readonly received: CompactedReplicaReceiver
+  readonly #parts: CompactorDeps
   readonly #settings: CompactionSettings
   /** For each postponed partition, the time until which it is skipped. */
   readonly #postponed = new Map<string, number>()
@@ -126,10 +126,10 @@ export class Compactor {
    */
   #storeAgainMs = 0
 
-  constructor(parts: CompactorParts) {
+  constructor(parts: CompactorDeps) {
     this.#parts = parts
     this.#settings = parts.settings ?? compactionSettings
-    this.received = new ReceivedCopies(parts, this.#settings.silentMsMax)
+    this.received = new CompactedReplicaReceiver(parts, this.#settings.silentMsMax)
   }
 
   /** Call once this incarnation is registered with the cluster. */
@@ -231,7 +231,7 @@ export class Compactor {
     return plan
   }
 
-  get #planning(): PlannerParts {
+  get #planning(): PlannerDeps {
     const { store, copies, node, rewriting } = this.#parts
     const { clock } = store.io
     const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
@@ -248,7 +248,7 @@ export class Compactor {
     const open = this.#parts.node().metadata.partition(id)?.chain.at(-1)
     const stored = open === undefined ? undefined : this.#parts.copies.find(open.id)
     const known = stored?.log.producersOf(stored.copy)
-    if (known == null) throw new Unwanted()
+    if (known == null) throw new SegmentDeleted()
     return known.map(one => ({ producerId: one.producerId, epoch: one.epoch, end: newestBatch(one)?.end ?? null }))
   }
 
@@ -296,7 +296,7 @@ export class Compactor {
   #leave({ topic, partition, id }: Omit<Candidate, 'plan'>, error: unknown): null {
     if (isFatal(error) || isClosed(error)) throw error
     if (this.#isClosed) return null
-    if (error instanceof Unwanted) {
+    if (error instanceof SegmentDeleted) {
       // A round can end this way without ever waiting, so an immediate retry would block the event loop.
       this.#postpone(id, staleMs)
       return null
@@ -333,7 +333,7 @@ export class Compactor {
     // A round continues across rolls, even though a replica learns of the next segment slightly later than the metadata
     // does.
     const goesOn = open !== undefined && writesToCache(open) && isReplica(open, this.#parts.node().peer)
-    if (!partition.isReady && !goesOn) throw new Unwanted()
+    if (!partition.isReady && !goesOn) throw new SegmentDeleted()
   }
 
   async #takeId({ segments }: Plan, segmentBytes: number): Promise<SegmentId> {
@@ -349,7 +349,7 @@ export class Compactor {
     return outcome.value as SegmentId
   }
 
-  async #discard(partition: PartitionId, { id, base }: Pick<Made, 'id' | 'base'>): Promise<void> {
+  async #discard(partition: PartitionId, { id, base }: Pick<CompactedSegment, 'id' | 'base'>): Promise<void> {
     const staged = { partition, id, base }
     this.#parts.copies.staged.add(staged)
     await this.#parts.copies.staged.discard(staged)
@@ -359,7 +359,7 @@ export class Compactor {
    * Distributes a new segment and swaps it in. If the command's outcome is unknown, the partition's metadata record
    * shows whether it was applied.
    */
-  async #replace(id: PartitionId, made: Made, check: () => void): Promise<boolean> {
+  async #replace(id: PartitionId, made: CompactedSegment, check: () => void): Promise<boolean> {
     this.#parts.copies.staged.add({ partition: id, id: made.id, base: made.base })
     const given = this.#givenCopies(id, made, check)
     try {
@@ -380,7 +380,7 @@ export class Compactor {
    * record. While a command's outcome is unknown and the record still has that version, the command may yet be applied
    * and rely on the files here. So before the files are deleted, a no-op command raises the version.
    */
-  async #propose(id: PartitionId, made: Made, given: GivenCopies | null): Promise<boolean> {
+  async #propose(id: PartitionId, made: CompactedSegment, given: CompactedReplicaSender | null): Promise<boolean> {
     const { node, propose } = this.#parts
     const { id: segment, old } = made
     let undecided = -1
@@ -437,27 +437,31 @@ export class Compactor {
     if (topic?.settings.compacts !== true) return false
     // A segment that returns from the object store gets the replicas of the open segment, but a diskless open segment
     // has only a cache copy.
-    if (target === 'disk' && isStored(chain.at(-1) ?? {})) return false
+    if (target === 'disk' && isDiskless(chain.at(-1) ?? {})) return false
     const isInPlace = (segment: Segment) =>
       ['stored', 'tiered'].includes(placeOf(segment, topic.settings)) === (target === 'store')
     return old.every(one => chain.some(other => other.id === one && other.state === 'sealed' && isInPlace(other)))
   }
 
   /** The nodes that have the complete new segment, this node first. */
-  async #holders(version: number, given: GivenCopies | null): Promise<Replica[]> {
+  async #holders(version: number, given: CompactedReplicaSender | null): Promise<Replica[]> {
     const { nodeId, diskId, incarnation } = this.#parts.node().peer
     return [{ nodeId, diskId, incarnation }, ...((await given?.vouched(version)) ?? [])]
   }
 
   /** Prepares sending the new segment to the other live nodes that have the old ones. Null if there are none. */
-  #givenCopies(id: PartitionId, made: Made, check: () => void): { copies: GivenCopies; to: NodeId[] } | null {
+  #givenCopies(
+    id: PartitionId,
+    made: CompactedSegment,
+    check: () => void,
+  ): { copies: CompactedReplicaSender; to: NodeId[] } | null {
     const { node, others, store } = this.#parts
     const ask = others()?.ask
     const newest = modelOf(node().metadata.partition(id), made.old)
     const holders = newest?.complete ?? newest?.replicas.map(({ nodeId }) => nodeId) ?? []
     const to = holders.filter(one => one !== node().peer.nodeId && node().isLive(one))
     if (ask === undefined || newest === undefined || to.length === 0) return null
-    return { copies: new GivenCopies({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
+    return { copies: new CompactedReplicaSender({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
   }
 
   /**
@@ -492,7 +496,7 @@ function modelOf(record: PartitionRecord | null, old: readonly SegmentId[]): Seg
 function replacement(
   about: Pick<CommandOf<'rewriteSealed'>, 'topicId' | 'partition' | 'version'>,
   { chain }: PartitionRecord,
-  { id, bytes, maxTimestamp, checksum, old, cleanedTo }: Made,
+  { id, bytes, maxTimestamp, checksum, old, cleanedTo }: CompactedSegment,
   replicas: readonly Replica[],
 ): Command {
   const compacted = { id, bytes, maxTimestamp, checksum, replicas }

@@ -6,9 +6,9 @@ import type { Offset } from '../../base/ids.ts'
 import {
   archivedBytes,
   isArchived,
+  isDiskless,
   isGivenUp,
   isReleased,
-  isStored,
   type PartitionId,
   type Partition as PartitionRecord,
   type Segment,
@@ -20,13 +20,13 @@ import { type Clock, mayDeleteByAge } from '../../io/clock.ts'
 import { type Place, type Plan, planOf, type SealedSegment } from '../../log/compaction/plan.ts'
 import { sealOf } from '../../log/compaction/round.ts'
 import type { Node } from '../../node/node.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { PartitionStore } from '../api/storage.ts'
 
-export interface PlannerParts {
+export interface PlannerDeps {
   readonly clock: Clock
   readonly node: Node
-  readonly copies: StoredCopies
+  readonly copies: LocalReplicas
   /** Whether this node may write to the object store. */
   readonly isStoreOpen: boolean
 }
@@ -45,7 +45,7 @@ const fetchesMax = 4
 const never = Number.POSITIVE_INFINITY
 
 /** Whether this node is the one that compacts the partition, and knows enough of its producers for that. */
-export function compactsHere({ node, copies }: PlannerParts, partition: PartitionStore, id: PartitionId): boolean {
+export function compactsHere({ node, copies }: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean {
   const record = node.metadata.partition(id)
   const open = record?.chain.at(-1)
   if (record === null || open === undefined) return false
@@ -55,7 +55,7 @@ export function compactsHere({ node, copies }: PlannerParts, partition: Partitio
 }
 
 export async function prospectOf(
-  parts: PlannerParts,
+  parts: PlannerDeps,
   settings: TopicSettings,
   partition: PartitionStore,
   id: PartitionId,
@@ -94,7 +94,7 @@ export async function prospectOf(
 }
 
 export function placeOf(segment: Segment, { flush, isTiered, isCopyingOff }: TopicSettings): Place {
-  if (isStored(segment)) return 'stored'
+  if (isDiskless(segment)) return 'stored'
   if (flush === 'store' || (isTiered && (!isCopyingOff || isArchived(segment)))) return 'tiered'
   return isReleased(segment) ? 'returning' : 'disk'
 }
@@ -107,7 +107,7 @@ const isHole = (segment: Segment) => isReleased(segment) && archivedBytes(segmen
  * is checked again too, because it may get its first record at any moment.
  */
 function rollInTime(
-  { clock, node, copies }: PlannerParts,
+  { clock, node, copies }: PlannerDeps,
   id: PartitionId,
   { chain }: PartitionRecord,
   maxLagMs: number,
@@ -122,7 +122,7 @@ function rollInTime(
   return 0
 }
 
-async function factsOf({ copies }: PlannerParts, segment: Segment, place: Place): Promise<SealedSegment> {
+async function factsOf({ copies }: PlannerDeps, segment: Segment, place: Place): Promise<SealedSegment> {
   const { id, base, bytes, maxTimestamp, leaderEpoch, createdAtMs } = segment
   const end = segment.end as Offset
   const copy = copies.find(id)?.copy
@@ -150,7 +150,7 @@ async function factsOf({ copies }: PlannerParts, segment: Segment, place: Place)
  * Returns why the old segments have too few usable replicas, or null. The new segment goes to the nodes that have the
  * old ones, so without enough of them the work would be wasted.
  */
-function whyTooFew({ node, copies }: PlannerParts, segments: readonly Segment[]): string | null {
+function whyTooFew({ node, copies }: PlannerDeps, segments: readonly Segment[]): string | null {
   for (const { id, complete, ackQuorum } of segments) {
     if (copies.checks?.isAvoided(id) === true) return `this node's replica of segment ${id} is being repaired`
     const { length } = (complete ?? []).filter(nodeId => nodeId === node.peer.nodeId || node.isLive(nodeId))
@@ -164,7 +164,7 @@ function whyTooFew({ node, copies }: PlannerParts, segments: readonly Segment[])
  * the log from its start, or a tombstone could be removed before the record that it deletes.
  */
 function fetchLacking(
-  { node, copies }: PlannerParts,
+  { node, copies }: PlannerDeps,
   partition: PartitionId,
   { assignment }: PartitionRecord,
   segments: readonly Segment[],

@@ -5,18 +5,18 @@ import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { PartitionFiles } from '../../log/partition-files.ts'
 import { folderOfPartition } from '../../log/paths.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
-import { StagedCopies } from '../../node/staged-copies.ts'
+import { StagedReplicas } from '../../node/staged-copies.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
-import { ReceivedCopies } from './replica-receiver.ts'
+import { CompactedReplicaReceiver } from './replica-receiver.ts'
 
 const segment = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }
 
 async function start(silentMsMax?: number) {
   const { disk, store } = await openStore(new MemoryDisk())
-  const staged = new StagedCopies({ disk, descriptors: store.descriptors })
+  const staged = new StagedReplicas({ disk, descriptors: store.descriptors })
   const files = new PartitionFiles(store, folderOfPartition(topicId, 0), () => 4096)
   const node = { metadata: { partition: () => ({ version: 1, chain: [] }) }, peer: { diskId: 'disk', incarnation: 1 } }
-  const received = new ReceivedCopies(
+  const received = new CompactedReplicaReceiver(
     {
       store,
       copies: { staged, find: () => undefined, hasFiles: () => false, logOf: () => ({ files }) } as never,

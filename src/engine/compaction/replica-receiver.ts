@@ -8,27 +8,27 @@
  * segment, under the same file names. From then on those files belong to the replica, and this class never writes,
  * renames or removes them.
  */
-import { isPassing, systemCode, TidelogError } from '../../base/errors.ts'
+import { isTransient, systemCode, TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId } from '../../base/ids.ts'
 import type { Compute } from '../../io/compute.ts'
-import { turnsOf } from '../../log/background-pace.ts'
+import { backgroundIoOf } from '../../log/background-pace.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import { removeSegmentFiles } from '../../log/partition-files.ts'
 import { folderOfPartition, segmentPath, topicsFolder } from '../../log/paths.ts'
 import { SealFile } from '../../log/seal-file.ts'
-import { SegmentCopy } from '../../log/segment-copy.ts'
+import { SegmentReplica } from '../../log/segment-copy.ts'
 import { syncFolder } from '../../log/whole-file.ts'
 import { recordOfSeal } from '../../node/copy-records.ts'
 import type { Node } from '../../node/node.ts'
 import { removeStaged, type Staged } from '../../node/staged-copies.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Piece, Vouched } from '../api/services.ts'
+import type { Piece, ReplicaConfirmation } from '../api/services.ts'
 
-export interface ReceivingParts {
+export interface ReplicaReceiverDeps {
   readonly store: LogStore
-  readonly copies: StoredCopies
+  readonly copies: LocalReplicas
   readonly compute: Compute
   readonly node: () => Node
 }
@@ -56,12 +56,12 @@ interface Receiving {
 const receivingMax = 16
 const freeBytesMin = 64 << 20
 
-export class ReceivedCopies {
-  readonly #parts: ReceivingParts
+export class CompactedReplicaReceiver {
+  readonly #parts: ReplicaReceiverDeps
   readonly #silentMsMax: number
   readonly #receiving = new Map<SegmentId, Receiving>()
 
-  constructor(parts: ReceivingParts, silentMsMax = 60_000) {
+  constructor(parts: ReplicaReceiverDeps, silentMsMax = 60_000) {
     this.#parts = parts
     this.#silentMsMax = silentMsMax
   }
@@ -92,14 +92,14 @@ export class ReceivedCopies {
     const { store } = this.#parts
     if ((await store.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
     try {
-      return await turnsOf(store).take(async () => {
+      return await backgroundIoOf(store).take(async () => {
         if (this.#isTooLate(staged)) return 'INVALID_REQUEST'
         const path = `${pathOf(staged)}.${isSeal ? 'seal' : 'log'}.tmp`
         await this.#beforeReplica(staged, store.descriptors.writeSynced(path, [data], position))
         return 'NONE'
       })
     } catch (error) {
-      if (isPassing(error)) return 'KAFKA_STORAGE_ERROR'
+      if (isTransient(error)) return 'KAFKA_STORAGE_ERROR'
       throw error
     }
   }
@@ -108,7 +108,7 @@ export class ReceivedCopies {
    * Confirms that this node has a complete replica, by returning the disk id and incarnation to record for it. Null if
    * it has none.
    */
-  async vouch(staged: Staged, said: Vouched): Promise<{ diskId: DiskId; incarnation: number } | null> {
+  async vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null> {
     const { store, node } = this.#parts
     const known = this.#receiving.get(staged.id)
     if (known === undefined || known.isGivenUp || known.writes > 0 || this.#isTooLate(staged)) return null
@@ -124,7 +124,7 @@ export class ReceivedCopies {
     return { diskId, incarnation }
   }
 
-  async #stage(known: Receiving, said: Vouched): Promise<boolean> {
+  async #stage(known: Receiving, said: ReplicaConfirmation): Promise<boolean> {
     const isStaged = (await this.#isWhole(known.staged, said)) && !this.#isTooLate(known.staged)
     if (isStaged) this.#parts.copies.staged.add(known.staged)
     else await this.#removeAll(known)
@@ -135,7 +135,7 @@ export class ReceivedCopies {
    * Renames the files to their final names and verifies their whole content. This node may have restarted during the
    * transfer and have only the later pieces.
    */
-  async #isWhole(staged: Staged, { bytes, checksum }: Vouched): Promise<boolean> {
+  async #isWhole(staged: Staged, { bytes, checksum }: ReplicaConfirmation): Promise<boolean> {
     const { store, copies, compute } = this.#parts
     const { disk } = store.io
     const path = pathOf(staged)
@@ -147,7 +147,7 @@ export class ReceivedCopies {
       await syncFolder(disk, folderOf(staged))
       const seal = await SealFile.open(`${path}.seal`, store.descriptors)
       const record = recordOfSeal(staged.partition, staged, seal)
-      const copy = SegmentCopy.flushed({ record, path, descriptors: store.descriptors, seal })
+      const copy = SegmentReplica.flushed({ record, path, descriptors: store.descriptors, seal })
       const sum = await sumOfFile(copy, copies.logOf(staged.partition), compute)
       return sum.bytes === bytes && sum.checksum === checksum
     } catch (error) {

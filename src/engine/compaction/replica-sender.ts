@@ -5,14 +5,14 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionId, Replica } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
-import { pieceBytes, turnsOf } from '../../log/background-pace.ts'
-import type { Made } from '../../log/compaction/round.ts'
+import { backgroundIoOf, pieceBytes } from '../../log/background-pace.ts'
+import type { CompactedSegment } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import type { AskNode } from '../api/peer-api.ts'
 import { pieceApi, vouchApi } from './staging-requests.ts'
 
-export interface GivingParts {
+export interface ReplicaSenderDeps {
   readonly store: LogStore
   /** The number of other nodes that must have the segment. */
   readonly needed: number
@@ -33,14 +33,14 @@ const bytesPerMsMin = 4096
  */
 const lateMsMin = 1000
 
-export class GivenCopies {
-  readonly #parts: GivingParts
+export class CompactedReplicaSender {
+  readonly #parts: ReplicaSenderDeps
   readonly #about: PartitionId & { readonly segment: number; readonly base: number }
-  readonly #made: Made
+  readonly #made: CompactedSegment
   #holders: readonly NodeId[] = []
   #isOver = false
 
-  constructor(parts: GivingParts, { topicId, index }: PartitionId, made: Made) {
+  constructor(parts: ReplicaSenderDeps, { topicId, index }: PartitionId, made: CompactedSegment) {
     this.#parts = parts
     this.#made = made
     this.#about = { topicId, index, segment: made.id, base: made.base }
@@ -105,7 +105,7 @@ export class GivenCopies {
       for (let position = 0; position < size; position += pieceBytes) {
         check()
         const data = Buffer.allocUnsafe(Math.min(pieceBytes, size - position))
-        await turnsOf(store).take(async () => {
+        await backgroundIoOf(store).take(async () => {
           if (!this.#isOver) await store.descriptors.use(`${path}.${ending}`, 'read', file => file.read(data, position))
         })
         if (this.#isOver) return false

@@ -9,13 +9,13 @@ import { diskless } from '../../cluster/commands.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import type { RoundStore } from '../../log/compaction/round.ts'
 import { raiseLevel } from '../api/propose-at-level.ts'
-import { Rewrite, type RewriteParts, rewriteStore } from '../rewriting/rewrite.ts'
+import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { StoreReads } from '../rewriting/store-reads.ts'
 
 const storedMsMax = 10_000
 
 /** Raises the feature level to the one that allows compacted segments in the object store. */
-export async function prepareStore({ node, life }: RewriteParts): Promise<void> {
+export async function prepareStore({ node, life }: SegmentRewriteDeps): Promise<void> {
   const refusal = await life.within(() => raiseLevel(node(), diskless))
   if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
 }
@@ -25,7 +25,7 @@ export async function prepareStore({ node, life }: RewriteParts): Promise<void> 
  * replaced.
  */
 export async function roundStoreOf(
-  parts: RewriteParts | null,
+  parts: SegmentRewriteDeps | null,
   partition: PartitionId,
   { segments }: Plan,
   isWanted: (record: Partition, old: readonly SegmentId[]) => boolean,
@@ -47,7 +47,12 @@ export async function roundStoreOf(
       return { producers, producersAtBase: null, knowsProducers: true, timesSettled }
     },
     begin(group) {
-      const rewrite = new Rewrite(parts, { partition, segments: group, objectBytes: settings.objectBytes, reads })
+      const rewrite = new SegmentRewrite(parts, {
+        partition,
+        segments: group,
+        objectBytes: settings.objectBytes,
+        reads,
+      })
       const old = group.map(({ id }) => id)
       return {
         // Copy the batches, because the round reuses their memory.

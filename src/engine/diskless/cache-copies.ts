@@ -4,9 +4,9 @@
  */
 import { isArchived, isInJournal } from '../../chain/segment.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
-import { decided } from '../tiering/parts.ts'
+import { proposeOrNull } from '../tiering/parts.ts'
 import type { Upload } from '../tiering/upload-queue.ts'
-import type { DisklessParts } from './parts.ts'
+import type { DisklessDeps } from './parts.ts'
 
 /**
  * The age at which a cache copy is evicted. Low-traffic partitions never fill the cache, and each copy costs two files.
@@ -16,7 +16,7 @@ const releasesMax = 64
 /** How many of the largest open segments are rolled at each check while the disk is short of space. */
 const rollsMax = 8
 
-export function dueUploads({ node, copies }: DisklessParts, segments: readonly JournalSegment[]): Upload[] {
+export function dueUploads({ node, copies }: DisklessDeps, segments: readonly JournalSegment[]): Upload[] {
   const { topics } = node().metadata
   return segments.flatMap(({ partition, segment }) => {
     if (topics.get(partition.topicId)?.isDeleting !== false) return []
@@ -25,14 +25,14 @@ export function dueUploads({ node, copies }: DisklessParts, segments: readonly J
   })
 }
 
-export const cachedBytes = ({ copies }: DisklessParts, { segment }: JournalSegment): number =>
+export const cachedBytes = ({ copies }: DisklessDeps, { segment }: JournalSegment): number =>
   copies.find(segment.id)?.copy.bytes ?? 0
 
 /**
  * Evicts the cache copies that are due. `segments` are those of this node's journal, oldest first. Resolves to whether
  * more are due.
  */
-export async function evict(parts: DisklessParts, segments: readonly JournalSegment[]): Promise<boolean> {
+export async function evict(parts: DisklessDeps, segments: readonly JournalSegment[]): Promise<boolean> {
   const { node, nodeId, settings, clock, copies } = parts
   const isShort = node().roomOf(nodeId) !== 'lasting'
   let bytes = segments.reduce((sum, one) => sum + cachedBytes(parts, one), 0)
@@ -51,13 +51,13 @@ export async function evict(parts: DisklessParts, segments: readonly JournalSegm
   const releases = first.map(([record, [one]]) => {
     if (record === null || one === undefined) return null
     const about = { topicId: one.partition.topicId, partition: one.partition.index, version: record.version }
-    return decided(parts, { do: 'releaseCopies', ...about, segment: one.segment.id })
+    return proposeOrNull(parts, { do: 'releaseCopies', ...about, segment: one.segment.id })
   })
   const outcomes = await Promise.all(releases)
   return due.length > first.length && outcomes.some(outcome => outcome?.ok === true)
 }
 
-function rollLargest(parts: DisklessParts, segments: readonly JournalSegment[]): void {
+function rollLargest(parts: DisklessDeps, segments: readonly JournalSegment[]): void {
   const open = segments.filter(one => one.segment.state === 'open' && cachedBytes(parts, one) >= rolledBytesMin)
   open.sort((a, b) => cachedBytes(parts, b) - cachedBytes(parts, a))
   for (const { partition } of open.slice(0, rollsMax)) parts.node().partitions.roll(partition, 'size')

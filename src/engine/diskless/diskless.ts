@@ -12,17 +12,17 @@ import { isInJournal, type PartitionId } from '../../chain/segment.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
 import type { Timer } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import type { CacheWatcher } from '../../node/stored-copies.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { Uploader, type UploadHooks } from '../tiering/uploader.ts'
+import { SegmentUploader, type UploadHooks } from '../tiering/uploader.ts'
 import { cachedBytes, dueUploads, evict } from './cache-copies.ts'
 import type { JournalPlace } from './gatherer.ts'
 import { JournalVolume } from './journal-volume.ts'
 import { type Admittance, JournalWriter } from './journal-writer.ts'
-import type { DisklessParts } from './parts.ts'
-import { StoreReach } from './store-reach.ts'
-import { Takeovers } from './takeovers.ts'
+import type { DisklessDeps } from './parts.ts'
+import { StoreReachability } from './store-reach.ts'
+import { JournalTakeovers } from './takeovers.ts'
 
 export interface DisklessFigures {
   /** Bytes that are appended but not acknowledged yet. */
@@ -45,12 +45,12 @@ const fullMsMax = 30_000
 const drainMsMax = 2000
 const leaveMsMax = 5000
 
-export class Diskless implements CacheWatcher {
-  readonly #parts: DisklessParts
-  readonly #takeovers: Takeovers
-  readonly #uploader: Uploader
-  readonly #reach: StoreReach
-  readonly #opened = new WeakMap<SegmentCopy, { readonly journal: number; readonly applied: number }>()
+export class DisklessService implements CacheWatcher {
+  readonly #parts: DisklessDeps
+  readonly #takeovers: JournalTakeovers
+  readonly #uploader: SegmentUploader
+  readonly #reach: StoreReachability
+  readonly #opened = new WeakMap<SegmentReplica, { readonly journal: number; readonly applied: number }>()
   readonly #waiters = new Set<() => void>()
   readonly #work = new Map<string, Promise<void>>()
   readonly #volume: JournalVolume | null
@@ -64,18 +64,21 @@ export class Diskless implements CacheWatcher {
   #isLeaving = false
   #hadRoomMs = 0
 
-  constructor(parts: DisklessParts, hooks: UploadHooks) {
+  constructor(parts: DisklessDeps, hooks: UploadHooks) {
     this.#parts = parts
     this.#volume = parts.volume && new JournalVolume(parts, parts.volume, () => this.#writer?.followPlace())
-    this.#takeovers = new Takeovers(parts, ({ store }) =>
+    this.#takeovers = new JournalTakeovers(parts, ({ store }) =>
       store === '' ? parts.urgentStore : (this.#volume?.storeOf(store) ?? null),
     )
-    this.#reach = new StoreReach(parts, () => (this.#writer?.stillMs ?? 0) >= lookMsMax || this.#takeovers.count > 0)
+    this.#reach = new StoreReachability(
+      parts,
+      () => (this.#writer?.stillMs ?? 0) >= lookMsMax || this.#takeovers.count > 0,
+    )
     const cached = {
       due: () => dueUploads(parts, this.#segments()),
       onFailed: (segment: SegmentId, why: string) => this.#writer?.close(`segment ${segment} ${why}`),
     }
-    this.#uploader = new Uploader({ ...parts, storeFor: () => parts.storeFor('journal') }, { ...hooks, cached })
+    this.#uploader = new SegmentUploader({ ...parts, storeFor: () => parts.storeFor('journal') }, { ...hooks, cached })
   }
 
   /** Call once the node is registered. */
@@ -175,13 +178,13 @@ export class Diskless implements CacheWatcher {
 
   // ── appends
 
-  opened(partition: PartitionId, copy: SegmentCopy): void {
+  opened(partition: PartitionId, copy: SegmentReplica): void {
     const { partitions, metadata } = this.#parts.node()
     const journal = partitions.segmentRecord(partition, copy.id)?.journal
     if (journal !== undefined) this.#opened.set(copy, { journal, applied: metadata.applied })
   }
 
-  appended(copy: SegmentCopy, batch: Batch, bytes: Rope): void {
+  appended(copy: SegmentReplica, batch: Batch, bytes: Rope): void {
     const opened = this.#opened.get(copy)
     if (opened !== undefined) this.#writerOf(opened.journal)?.append(copy.id, batch, bytes, opened.applied)
   }

@@ -19,10 +19,10 @@ import { type CommitOf, type Gathered, JournalLedger } from '../../objects/journ
 import type { SentObject } from '../../objects/journal/queue.ts'
 import { putShared, SharedObjectWriter } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey, type ObjectRef, sharedObjectKey } from '../../objects/keys.ts'
-import { askAgain } from '../../objects/retry.ts'
+import { withRetries } from '../../objects/retry.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { decided } from '../tiering/parts.ts'
-import { type DisklessParts, whenStored } from './parts.ts'
+import { proposeOrNull } from '../tiering/parts.ts'
+import { type DisklessDeps, whenStored } from './parts.ts'
 
 export interface GathererHooks {
   readonly isStopped: () => boolean
@@ -62,8 +62,8 @@ const gatherFromCount = 4096
 const untrimmedCountMax = 65_536
 const moveLookMs = 50
 
-export class Gatherer {
-  readonly #parts: DisklessParts
+export class JournalGatherer {
+  readonly #parts: DisklessDeps
   readonly #journal: number
   readonly #hooks: GathererHooks
   readonly #ledger = new JournalLedger()
@@ -80,7 +80,7 @@ export class Gatherer {
   #sinceMs: number | null = null
   #isWorking = false
 
-  constructor(parts: DisklessParts, journal: number, place: JournalPlace, hooks: GathererHooks) {
+  constructor(parts: DisklessDeps, journal: number, place: JournalPlace, hooks: GathererHooks) {
     this.#parts = parts
     this.#journal = journal
     this.#place = place
@@ -222,7 +222,7 @@ export class Gatherer {
     if (writer.isEmpty) return []
     const object = writer.finish()
     life.check()
-    await askAgain(
+    await withRetries(
       () => putShared(urgentStore, object),
       waitMs => this.#pause(Math.min(waitMs, retryMs)),
     )
@@ -259,7 +259,7 @@ export class Gatherer {
     const refs = shared.map(({ ref }) => ref)
     while (record()?.version !== version + 1) {
       if (record()?.state !== 'open') throw new TidelogError('CLOSED', 'the journal is closed')
-      const outcome = await decided(this.#parts, {
+      const outcome = await proposeOrNull(this.#parts, {
         do: 'trimJournal',
         journal: this.#journal,
         version,

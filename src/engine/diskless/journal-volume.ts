@@ -8,7 +8,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
 import type { MountedVolume, Volume } from '../../io/volume.ts'
 import { isSeal, parseJournalKey } from '../../objects/keys.ts'
-import { type DisklessParts, whenStored } from './parts.ts'
+import { type DisklessDeps, whenStored } from './parts.ts'
 
 /** A put that takes longer counts as failed. */
 const silentMs = 3000
@@ -20,7 +20,7 @@ const trialBytes = 1 << 20
 export class JournalVolume {
   /** Why the journal cannot be on the volume; null while it can. */
   problem: string | null = null
-  readonly #parts: DisklessParts
+  readonly #parts: DisklessDeps
   readonly #volume: Volume
   readonly #onChange: () => void
   #mounted: MountedVolume | null = null
@@ -29,7 +29,7 @@ export class JournalVolume {
   /** The journals that a takeover still needed when the latest sweep began; null before the first sweep. */
   #spared: readonly number[] | null = null
 
-  constructor(parts: DisklessParts, volume: Volume, onChange: () => void) {
+  constructor(parts: DisklessDeps, volume: Volume, onChange: () => void) {
     this.#parts = parts
     this.#volume = volume
     this.#onChange = onChange

@@ -23,11 +23,11 @@ import { bytesOf, encodeJournalObject } from '../../objects/journal/journal-obje
 import { JournalQueue, type SentObject } from '../../objects/journal/queue.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey } from '../../objects/keys.ts'
-import { askAgain } from '../../objects/retry.ts'
+import { withRetries } from '../../objects/retry.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { decided } from '../tiering/parts.ts'
-import { Gatherer, type JournalPlace } from './gatherer.ts'
-import { type DisklessParts, whenStored } from './parts.ts'
+import { proposeOrNull } from '../tiering/parts.ts'
+import { JournalGatherer, type JournalPlace } from './gatherer.ts'
+import { type DisklessDeps, whenStored } from './parts.ts'
 
 /**
  * `refuse` means that the store has stalled. Requests that wait for it must not use up the memory that other topics
@@ -57,8 +57,8 @@ const volumeAckMs = 2
 
 export class JournalWriter {
   readonly id: number
-  readonly gatherer: Gatherer
-  readonly #parts: DisklessParts
+  readonly gatherer: JournalGatherer
+  readonly #parts: DisklessDeps
   readonly #journal: Journal
   readonly #wanted: () => JournalPlace
   readonly #onRoom: () => void
@@ -76,7 +76,7 @@ export class JournalWriter {
   #isStopped = false
 
   /** `wanted` returns where the journal should be now. */
-  constructor(parts: DisklessParts, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
+  constructor(parts: DisklessDeps, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
     this.id = journal.id
     this.#parts = parts
     this.#journal = journal
@@ -84,7 +84,7 @@ export class JournalWriter {
     this.#place = { id: '', store: parts.urgentStore }
     this.#onRoom = onRoom
     this.#queue = new JournalQueue({ objectBytes: parts.settings.journalObjectBytes, ackMs: parts.settings.ackMs })
-    this.gatherer = new Gatherer(parts, journal.id, this.#place, {
+    this.gatherer = new JournalGatherer(parts, journal.id, this.#place, {
       isStopped: () => this.#isStopped,
       onTrimmed: () => this.#progress(),
       onError: error => this.#failed(error),
@@ -213,7 +213,7 @@ export class JournalWriter {
     if (isOpen()) report({ event: 'archive problem', what: `this node closes its journal ${this.id}: ${why}` })
     const closing = async () => {
       while (isOpen()) {
-        const outcome = await decided(this.#parts, { do: 'closeJournal', journal: this.id })
+        const outcome = await proposeOrNull(this.#parts, { do: 'closeJournal', journal: this.id })
         if (outcome?.ok !== true) await life.sleep(retryMsMax)
       }
     }
@@ -245,7 +245,7 @@ export class JournalWriter {
     const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object)
     // If the response to an earlier attempt was lost, the key already holds this same object, which counts as success.
     const put = async () => (await store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(store, key, body))
-    const isStored = await askAgain(put, async waitMs => {
+    const isStored = await withRetries(put, async waitMs => {
       await life.sleep(Math.min(waitMs, retryMsMax))
       if (this.#isStopped || this.#place !== place)
         throw new TidelogError('CLOSED', 'the journal is closed, or has moved')

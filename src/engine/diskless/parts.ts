@@ -1,10 +1,10 @@
 /** Dependencies and helpers that the parts of diskless storage share. */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { Volume } from '../../io/volume.ts'
-import type { ArchiveParts } from '../tiering/parts.ts'
+import type { TieringDeps } from '../tiering/parts.ts'
 import type { StoreCheck } from './store-check.ts'
 
-export interface DisklessParts extends ArchiveParts {
+export interface DisklessDeps extends TieringDeps {
   /** Null without `--journal-store`. */
   readonly volume: Volume | null
   /** The segments of which this node has a corrupt replica or cache copy. */
@@ -20,7 +20,7 @@ export interface DisklessParts extends ArchiveParts {
 }
 
 /** Resolves when any future restore will include this node's current metadata. There is no timeout. */
-export function whenStored({ node, life }: Pick<ArchiveParts, 'node' | 'life'>): Promise<void> {
+export function whenStored({ node, life }: Pick<TieringDeps, 'node' | 'life'>): Promise<void> {
   const { stored, metadata } = node()
   return life.within(() => new Promise(resolve => stored.when(metadata.applied, resolve)))
 }

@@ -12,7 +12,7 @@ import { isStoreError } from '../../io/object-store.ts'
 import { checkFolder, fencingAdvice, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
-import type { ArchiveParts } from '../tiering/parts.ts'
+import type { TieringDeps } from '../tiering/parts.ts'
 
 const firstPauseMs = 50
 const pauseMsMax = 1000
@@ -22,7 +22,7 @@ const pauseMsMax = 1000
 const unfitForMs = 60_000
 
 export class StoreCheck {
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   readonly #isOpen: () => boolean
   #hasCluster = false
   #trial: Promise<string | null> | null = null
@@ -30,7 +30,7 @@ export class StoreCheck {
   #unfit: { readonly why: string; readonly atMs: number } | null = null
 
   /** `isOpen` says whether tiered storage has already found the cluster in the store, which it checks independently. */
-  constructor(parts: ArchiveParts, isOpen: () => boolean) {
+  constructor(parts: TieringDeps, isOpen: () => boolean) {
     this.#parts = parts
     this.#isOpen = isOpen
   }

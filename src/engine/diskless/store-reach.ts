@@ -13,13 +13,13 @@ import { ropeOf } from '../../base/rope.ts'
 import { forwarding } from '../../cluster/commands.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import { LastingRoom } from '../../node/lasting-room.ts'
+import { FullDiskBackoff } from '../../node/lasting-room.ts'
 import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'
 import { within } from '../api/deadline.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { decided } from '../tiering/parts.ts'
-import type { DisklessParts } from './parts.ts'
+import { proposeOrNull } from '../tiering/parts.ts'
+import type { DisklessDeps } from './parts.ts'
 
 const lookMs = 1000
 /** The node probes the store after this many consecutive checks have found stalled work. */
@@ -34,14 +34,14 @@ const strikesMin = 2
 /** How many possible writers, and how many voters, are asked to probe the store. */
 const askedMax = 2
 
-export class StoreReach {
-  readonly #parts: DisklessParts
+export class StoreReachability {
+  readonly #parts: DisklessDeps
   readonly #isWaiting: () => boolean
   /**
    * A node that fails repeatedly is excluded for longer each time, with the same backoff as a disk that keeps filling
    * up.
    */
-  readonly #lasting = new LastingRoom()
+  readonly #lasting = new FullDiskBackoff()
   #isOut = false
   #waitingLooks = 0
   #strikes = 0
@@ -50,7 +50,7 @@ export class StoreReach {
   #probing: Promise<boolean> | null = null
 
   /** `isWaiting` says whether a journal is stalled on this node. */
-  constructor(parts: DisklessParts, isWaiting: () => boolean) {
+  constructor(parts: DisklessDeps, isWaiting: () => boolean) {
     this.#parts = parts
     this.#isWaiting = isWaiting
   }
@@ -136,7 +136,7 @@ export class StoreReach {
     }
     if (voter !== null) node().transferLead(voter)
     if (writer !== null && journal !== undefined)
-      await decided(this.#parts, { do: 'closeJournal', journal: journal.id })
+      await proposeOrNull(this.#parts, { do: 'closeJournal', journal: journal.id })
   }
 
   /**

@@ -15,8 +15,8 @@ import type { JournalStore } from '../../objects/journal/sealing.ts'
 import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { decided } from '../tiering/parts.ts'
-import { type DisklessParts, whenStored } from './parts.ts'
+import { proposeOrNull } from '../tiering/parts.ts'
+import { type DisklessDeps, whenStored } from './parts.ts'
 
 interface Watched {
   /** When the journal was found closed, or when this node's latest attempt ended. */
@@ -37,9 +37,9 @@ const underWayMax = 2
 const retryMsMax = 1600
 const tellAgainMs = 60_000
 
-export class Takeovers {
+export class JournalTakeovers {
   completed = 0
-  readonly #parts: DisklessParts
+  readonly #parts: DisklessDeps
   readonly #storeOf: (journal: Journal) => ObjectStore | null
   readonly #watched = new Map<number, Watched>()
   /**
@@ -49,7 +49,7 @@ export class Takeovers {
   #awaited: ReadonlySet<number> = new Set()
 
   /** `storeOf` returns null for a journal on a volume that this node does not see. */
-  constructor(parts: DisklessParts, storeOf: (journal: Journal) => ObjectStore | null) {
+  constructor(parts: DisklessDeps, storeOf: (journal: Journal) => ObjectStore | null) {
     this.#parts = parts
     this.#storeOf = storeOf
   }
@@ -169,7 +169,7 @@ export class Takeovers {
     await stored
     let count = 0
     for (const command of takeInCommands(journal.id, taken, clock.nowMs(), this.#placer())) {
-      const outcome = await decided(this.#parts, command)
+      const outcome = await proposeOrNull(this.#parts, command)
       if (outcome?.ok !== true) throw new TidelogError('REFUSED', outcome?.message ?? 'the controller does not respond')
       count += outcome.value
     }

@@ -4,7 +4,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { ClockSkew, SkewedNode } from '../../node/cluster-clock.ts'
 import { apis } from '../../wire/api-keys.ts'
-import type { Forwarder } from '../api/forward.ts'
+import type { RequestForwarder } from '../api/forward.ts'
 
 const responseMsMax = 2_000
 
@@ -37,7 +37,7 @@ function durationText(ms: number): string {
  * Reads a node's clock through DescribeQuorum, in which every node reports the current time as its own last fetch. Uses
  * version 1, because version 2 lists client addresses and so fails between nodes.
  */
-export async function readOldClock(forwarder: Forwarder, nodeId: NodeId): Promise<number | null> {
+export async function readOldClock(forwarder: RequestForwarder, nodeId: NodeId): Promise<number | null> {
   const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
   const response = await forwarder.askNode(nodeId, apis.describeQuorum, { topics }, responseMsMax, 1).catch(() => null)
   const quorum = response?.topics[0]?.partitions[0]

@@ -9,7 +9,7 @@ import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
 import { stayingStorageCount } from '../../cluster/eligibility.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
-import { inTurns } from '../../io/steps.ts'
+import { runSteps } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import {
   type ClusterNote,
@@ -24,26 +24,26 @@ import { Debounce } from '../api/debounce.ts'
 import type { BrokerEvent, ClusterEvent } from '../api/events.ts'
 import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import type { CorruptionReport } from '../api/services.ts'
-import type { Health, OtherCopies, Storage, Topic } from '../api/storage.ts'
-import { ReplicaCensus } from '../partition/replica-census.ts'
+import type { Health, RemoteReplicas, Storage, Topic } from '../api/storage.ts'
+import { RedundancyCache } from '../partition/replica-census.ts'
 import { skewTexts } from './clock-skew.ts'
 import { viewCluster } from './cluster-view.ts'
 import { type ReplicasByNode, reportOf } from './corruption-report.ts'
-import { Departures } from './departures.ts'
+import { NodeDepartures } from './departures.ts'
 import { loggedTopics } from './logged-topics.ts'
 import { sizeNotes } from './metadata-size.ts'
 import { askNodeHealth } from './node-health.ts'
 import { sharingFindings } from './shared-listeners.ts'
 import { storeUnavailable, storeUnreachable, takeoverFindings } from './stored-topics.ts'
 
-export interface ClusterHealthParts {
+export interface ClusterHealthDeps {
   readonly clock: Clock
   readonly node: () => Node
   readonly storage: Pick<
     Storage,
     'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive' | 'recovery'
   >
-  readonly others: () => OtherCopies | null
+  readonly others: () => RemoteReplicas | null
   readonly isDiskFull: () => boolean
   readonly waitsForStore: () => boolean
   readonly serviceFailures: () => readonly string[]
@@ -56,9 +56,9 @@ const logDelayMs = 3000
 const loggedMax = 1000
 
 export class ClusterHealth implements Health {
-  readonly census: ReplicaCensus
-  readonly departures: Departures
-  readonly #parts: ClusterHealthParts
+  readonly census: RedundancyCache
+  readonly departures: NodeDepartures
+  readonly #parts: ClusterHealthDeps
   readonly #sources: (() => readonly NodeProblem[])[] = []
   readonly #noteSources: (() => readonly ClusterNote[])[] = []
   readonly #expected = new Map<string, number>()
@@ -68,11 +68,11 @@ export class ClusterHealth implements Health {
   #wasSharing = false
   #unsubscribe: (() => void) | null = null
 
-  constructor(parts: ClusterHealthParts) {
+  constructor(parts: ClusterHealthDeps) {
     this.#parts = parts
     this.#logs = new Debounce(parts.clock, logDelayMs, () => void this.#look())
-    this.departures = new Departures(parts.clock, parts.node, () => parts.storage.topics())
-    this.census = new ReplicaCensus(parts.clock, parts.node)
+    this.departures = new NodeDepartures(parts.clock, parts.node, () => parts.storage.topics())
+    this.census = new RedundancyCache(parts.clock, parts.node)
   }
 
   start(): void {
@@ -227,7 +227,7 @@ export class ClusterHealth implements Health {
     const { storage, clock, node } = this.#parts
     const segmentsOf = ({ id }: Topic, index: number) =>
       node().metadata.partition({ topicId: id, index })?.chain.length ?? -1
-    return inTurns(clock, loggedTopics(storage.topics(), segmentsOf))
+    return runSteps(clock, loggedTopics(storage.topics(), segmentsOf))
   }
 
   async #look(): Promise<void> {
@@ -297,7 +297,7 @@ function memberProblems(node: Member): ClusterProblem[] {
 }
 
 /** Converts cluster changes into events for the broker log: a new controller, or a node that went down or came back. */
-export class ClusterNews {
+export class ClusterEventReporter {
   readonly #onEvent: (event: ClusterEvent) => void
   #controller: NodeId | null = null
   /** Null until this node is registered, because the changes that it replays before that are old. */

@@ -152,7 +152,7 @@ export function viewCluster(
   const { leaderId, voters, observers } = storage.quorum()
   const learners = new Set(observers.filter(({ staysLearner }) => staysLearner === true).map(({ nodeId }) => nodeId))
   const ofMembers = storage.health.findings()
-  const survey = new Survey(nodes, affectedMax, corruption.segments, ofMembers.waitingForVolume)
+  const survey = new PartitionHealthSummary(nodes, affectedMax, corruption.segments, ofMembers.waitingForVolume)
   for (const topic of topics) survey.add(topic, storage.health.replicasDue(topic))
   const drains = naming(storage.health.departures.drains(), affectedMax > 0 ? topics : [])
   const ofDrains = drains.map(drain => ({ code: 'DRAINING', message: drainText(drain) }) as const)
@@ -201,7 +201,7 @@ function naming(drains: readonly Drain[], topics: readonly Topic[]): readonly Dr
 }
 
 /** Sums up the partitions of a cluster. */
-class Survey {
+class PartitionHealthSummary {
   readonly counts: ReadonlyMap<NodeId, Counts>
   readonly partitions = { total: 0, underReplicated: 0, withoutLeader: 0, tooFewInSync: 0 }
   readonly affected: AffectedPartition[] = []

@@ -34,7 +34,7 @@ const keptMs = 1000
 const unchanged: DepartureResult = { error: 'NONE', message: null, isChanged: false }
 const failed = (error: DepartureResult['error'], message: string) => ({ error, message, isChanged: false })
 
-export class Departures implements DepartureService {
+export class NodeDepartures implements DepartureService {
   readonly #clock: Clock
   readonly #node: () => Node
   readonly #topics: () => readonly Topic[]

@@ -1,6 +1,6 @@
 /** Computes a drain's progress and obstacles, from the metadata and the free space that nodes report. */
 import type { NodeId } from '../../base/ids.ts'
-import { fenceQuorumOf, isStored, type Replica } from '../../chain/segment.ts'
+import { fenceQuorumOf, isDiskless, type Replica } from '../../chain/segment.ts'
 import { replicaThrottle } from '../../cluster/broker-configs.ts'
 import { mayStore } from '../../cluster/eligibility.ts'
 import { type Holdings, holdingsOf, neededCount, type Pending } from '../../cluster/holdings.ts'
@@ -55,7 +55,7 @@ function whyNotRolled(
   { partition, segment }: Holdings['open'][number],
   staying: readonly NodeId[],
 ): Cause | null {
-  if (isStored(segment)) return null
+  if (isDiskless(segment)) return null
   const there = segment.replicas.filter(replica => isThere(node, replica)).length
   if (!isUp(node, segment.writer) && there < fenceQuorumOf(segment)) {
     return ['NO_LEADER', 'open segments wait for nodes that are down, or for tidelog cluster recover --topic']

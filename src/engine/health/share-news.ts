@@ -4,7 +4,7 @@ import { loadOf } from '../../cluster/node-load.ts'
 import type { Node } from '../../node/node.ts'
 import type { ClusterEvent } from '../api/events.ts'
 
-export class ShareNews {
+export class JoinBalanceReporter {
   readonly #onEvent: (event: ClusterEvent) => void
   #isOver = false
 

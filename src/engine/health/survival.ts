@@ -4,10 +4,10 @@
  * is on a running node or in the object store.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { isStored, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
+import { isDiskless, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
 import { type Metadata, machineOf } from '../../cluster/metadata.ts'
 import { groupsOf, needsReplicas } from '../../cluster/segment-groups.ts'
-import { inTurns, StepMeter, type Steps } from '../../io/steps.ts'
+import { runSteps, StepMeter, type Steps } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import { majorityOf } from '../../raft/membership.ts'
 
@@ -39,7 +39,7 @@ export async function survivalOf(
   const { metadata } = node
   const isRunning = ({ nodeId, diskId }: Disk) => node.isLive(nodeId) && metadata.nodes.get(nodeId)?.diskId === diskId
   const running: Running = disks => disks.filter(isRunning).map(({ nodeId }) => nodeId)
-  const ofRecords = await inTurns(node.ports.clock, exposuresOfRecords(metadata, running))
+  const ofRecords = await runSteps(node.ports.clock, exposuresOfRecords(metadata, running))
   const { membership } = node.raft
   const voters = node.leader === null ? [] : running(membership.filter(({ role }) => role === 'voter'))
   return {
@@ -56,7 +56,7 @@ function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Expo
   for (const { isDeleting, partitions } of [...topics.values()]) {
     for (const partition of isDeleting ? [] : partitions) {
       const open = unsealed(partition)
-      if (open !== null && !isStored(open)) {
+      if (open !== null && !isDiskless(open)) {
         const nodeIds = running(open.replicas)
         // The newest record may be on any quorum of the replicas, including those that are down.
         add(nodeIds, open.ackQuorum - (open.replicas.length - nodeIds.length))

@@ -22,20 +22,20 @@ import { sealOf } from '../../log/compaction/round.ts'
 import { segmentIdOfPath } from '../../log/paths.ts'
 import { rebuildReplica } from '../../log/rebuild-replica.ts'
 import type { SealBody } from '../../log/seal-file.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import { canWait } from '../api/faults.ts'
 import type { CorruptReplica, RepairService } from '../api/services.ts'
-import { isClosed, Lifetime } from '../tiering/lifetime.ts'
-import type { IntegrityFigures, IntegrityParts } from './parts.ts'
+import { isClosed, ServiceLifetime } from '../tiering/lifetime.ts'
+import type { IntegrityDeps, IntegrityFigures } from './parts.ts'
 import { BatchUnavailable, firstUnreadable, RepairSources } from './repair-sources.ts'
-import { Scrubber } from './scrubber.ts'
-import { ReplicaGone, Verifier } from './verifier.ts'
+import { DiskScrubber } from './scrubber.ts'
+import { ReplicaGone, ReplicaVerifier } from './verifier.ts'
 
 interface Case {
   readonly partition: PartitionId
   readonly id: SegmentId
   /** Null if the replica is missing, or the chain's core is replicating it again from scratch. */
-  copy: SegmentCopy | null
+  copy: SegmentReplica | null
   /** A description of the corruption; null while it is only suspected. */
   why: string | null
   /** Whether the chain's core has marked the replica as damaged and waits for the decision of `whatOfDamaged`. */
@@ -60,25 +60,25 @@ const retryMsMax = 10_000
 /** A replica counts as corrupt after this many failed reads, because a single `EIO` may be transient. */
 const unreadableAttempts = 3
 
-export class Integrity implements ReplicaChecks, RepairService {
-  readonly #parts: IntegrityParts
-  readonly #life: Lifetime
-  readonly #verifier: Verifier
-  readonly #scrubber: Scrubber
+export class ReplicaIntegrity implements ReplicaChecks, RepairService {
+  readonly #parts: IntegrityDeps
+  readonly #life: ServiceLifetime
+  readonly #verifier: ReplicaVerifier
+  readonly #scrubber: DiskScrubber
   readonly #cases = new Map<SegmentId, Case>()
   readonly #due = new Set<Case>()
   readonly #working = new Set<Promise<void>>()
   /** Replicas that this process has fully read or written without an error. */
-  readonly #verified = new WeakSet<SegmentCopy>()
-  readonly #rebuilt = new WeakSet<SegmentCopy>()
+  readonly #verified = new WeakSet<SegmentReplica>()
+  readonly #rebuilt = new WeakSet<SegmentReplica>()
   #scrubbing: Promise<void> | null = null
   #counts = { corrupt: 0, found: 0, repaired: 0 }
 
-  constructor(parts: IntegrityParts) {
+  constructor(parts: IntegrityDeps) {
     this.#parts = parts
-    this.#life = new Lifetime(parts.store.io.clock)
-    this.#verifier = new Verifier(parts, this.#life)
-    this.#scrubber = new Scrubber(parts, this.#life, this.#verifier, {
+    this.#life = new ServiceLifetime(parts.store.io.clock)
+    this.#verifier = new ReplicaVerifier(parts, this.#life)
+    this.#scrubber = new DiskScrubber(parts, this.#life, this.#verifier, {
       has: id => this.#cases.has(id),
       corrupt: (id, why) => this.#confirm(this.#open(id), why),
       suspect: id => this.#open(id),
@@ -177,7 +177,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     return this.#cases.get(id) ?? this.#add({ topicId, index }, id, stored.copy)
   }
 
-  #add(partition: PartitionId, id: SegmentId, copy: SegmentCopy | null): Case {
+  #add(partition: PartitionId, id: SegmentId, copy: SegmentReplica | null): Case {
     const unknown = { why: null, blocked: null, search: null, toldWhyNot: null, timer: null }
     const found: Case = { partition, id, copy, ...unknown, isDamagedInCore: false, mayDiscard: false, attempts: 0 }
     this.#cases.set(id, found)
@@ -321,7 +321,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     found.search = { from, end, unreadable: await firstUnreadable({ from, end, own, sources, afterPiece }) }
   }
 
-  async #verify(found: Case, copy: SegmentCopy): Promise<void> {
+  async #verify(found: Case, copy: SegmentReplica): Promise<void> {
     const why = await this.#verifier.verify(found.id)
     if (why === null) this.#verified.add(copy)
     else this.#confirm(found, why)
@@ -357,7 +357,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     await this.#life.within(() => this.#parts.propose(command)).catch(nullIfPassing)
   }
 
-  async #rebuild(found: Case, copy: SegmentCopy, record: Segment, sources: RepairSources): Promise<void> {
+  async #rebuild(found: Case, copy: SegmentReplica, record: Segment, sources: RepairSources): Promise<void> {
     const { copies, node } = this.#parts
     const log = copies.logOf(found.partition)
     // First retry the batch that blocked the last attempt, because fetching one batch is cheaper than writing a file.
@@ -392,7 +392,7 @@ export class Integrity implements ReplicaChecks, RepairService {
     })
   }
 
-  async #pace(copy: SegmentCopy, bytes: number): Promise<void> {
+  async #pace(copy: SegmentReplica, bytes: number): Promise<void> {
     await this.#sleepFor(bytes)
     this.#verifier.check(copy)
   }

@@ -6,22 +6,22 @@ import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import type { Node } from '../../node/node.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { BrokerEvent } from '../api/events.ts'
-import type { OtherCopies } from '../api/storage.ts'
-import type { ArchivedReads } from '../tiering/tiered-reads.ts'
+import type { RemoteReplicas } from '../api/storage.ts'
+import type { TieredReads } from '../tiering/tiered-reads.ts'
 
-export interface IntegrityParts {
+export interface IntegrityDeps {
   readonly store: LogStore
-  readonly copies: StoredCopies
+  readonly copies: LocalReplicas
   readonly compute: Compute
   /** Undefined disables scrubbing. */
   readonly scrub: ScrubSettings | undefined
   readonly node: () => Node
   /** Returns null if there are no other nodes. */
-  readonly others: () => OtherCopies | null
+  readonly others: () => RemoteReplicas | null
   /** Null without an object store. */
-  readonly archived: (partition: PartitionId) => ArchivedReads | null
+  readonly archived: (partition: PartitionId) => TieredReads | null
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void

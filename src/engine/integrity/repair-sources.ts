@@ -8,16 +8,16 @@ import { pieceBytes } from '../../log/background-pace.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import { endOf } from '../../log/read.ts'
-import { type Rebuilding, RunningSum, readValid } from '../../log/rebuild-replica.ts'
+import { type RebuildOptions, readValid, SegmentChecksummer } from '../../log/rebuild-replica.ts'
 import { type SealBody, sealBody } from '../../log/seal-file.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
-import { decodeSound } from '../../log/whole-file.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
+import { decodeOrThrowCorrupt } from '../../log/whole-file.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { otherReplicas } from '../api/segment-place.ts'
 import type { RepairService } from '../api/services.ts'
 import { readRemote } from '../partition/remote-reads.ts'
-import type { Lifetime } from '../tiering/lifetime.ts'
-import type { IntegrityParts } from './parts.ts'
+import type { ServiceLifetime } from '../tiering/lifetime.ts'
+import type { IntegrityDeps } from './parts.ts'
 import { readSealApi, rollSegmentApi } from './repair-requests.ts'
 
 /** No other source supplied the batch at `offset`. `isFinal` is true if all sources responded. */
@@ -36,13 +36,19 @@ export class BatchUnavailable extends TidelogError {
 const callMs = 2000
 
 export class RepairSources {
-  readonly #parts: IntegrityParts
-  readonly #life: Lifetime
+  readonly #parts: IntegrityDeps
+  readonly #life: ServiceLifetime
   readonly #own: RepairService
   readonly #partition: PartitionId
   readonly #segment: Segment
 
-  constructor(parts: IntegrityParts, life: Lifetime, own: RepairService, partition: PartitionId, segment: Segment) {
+  constructor(
+    parts: IntegrityDeps,
+    life: ServiceLifetime,
+    own: RepairService,
+    partition: PartitionId,
+    segment: Segment,
+  ) {
     this.#parts = parts
     this.#life = life
     this.#own = own
@@ -75,7 +81,7 @@ export class RepairSources {
   async proveComplete(afterPiece: (bytes: number) => Promise<void>): Promise<void> {
     const segment = { ...this.#segment, end: this.#segment.end as Offset }
     const holders = this.#replicas.filter(nodeId => segment.complete?.includes(nodeId))
-    const sum = new RunningSum(segment)
+    const sum = new SegmentChecksummer(segment)
     while (sum.end < segment.end) {
       const request = { from: sum.end, bytesMax: pieceBytes, minOne: true }
       const read = await this.#life.within(async () => {
@@ -90,7 +96,7 @@ export class RepairSources {
    * Finds a valid seal file, or the producer state at the segment's base offset. Rejects if neither is available now,
    * because a seal file without producer state would hide aborted transactions.
    */
-  async known(): Promise<Rebuilding['known']> {
+  async known(): Promise<RebuildOptions['known']> {
     const segment = this.#segment
     const isValid = (seal: SealBody | null): seal is SealBody =>
       seal?.end === segment.end && seal.holes.length === 0 && [0, seal.checksum].includes(segment.checksum)
@@ -99,7 +105,7 @@ export class RepairSources {
     for (const nodeId of this.#replicas) {
       const response = await this.#ask(nodeId, readSealApi)
       const seal =
-        response?.errorCode === 0 ? decodeSound(sealBody, response.seal, `the seal from node ${nodeId}`) : null
+        response?.errorCode === 0 ? decodeOrThrowCorrupt(sealBody, response.seal, `the seal from node ${nodeId}`) : null
       if (isValid(seal) && seal.knowsProducers) return { seal }
     }
     // The producer state of a compacted segment cannot be rebuilt from its batches, because compaction has removed some
@@ -130,7 +136,7 @@ export class RepairSources {
 
 interface Own {
   readonly log: PartitionLog
-  readonly copy: SegmentCopy
+  readonly copy: SegmentReplica
 }
 
 export interface Search {

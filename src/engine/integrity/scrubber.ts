@@ -5,9 +5,9 @@
 import type { SegmentId } from '../../base/ids.ts'
 import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import { canWait } from '../api/faults.ts'
-import type { Lifetime } from '../tiering/lifetime.ts'
-import type { IntegrityParts } from './parts.ts'
-import { ReplicaGone, type Verifier } from './verifier.ts'
+import type { ServiceLifetime } from '../tiering/lifetime.ts'
+import type { IntegrityDeps } from './parts.ts'
+import { ReplicaGone, type ReplicaVerifier } from './verifier.ts'
 
 export interface Findings {
   /** Whether the replica is already suspected, or known to be corrupt. */
@@ -23,16 +23,16 @@ const bytesPerReplica = 16 * 1024
 /** Shorter throttling delays are accumulated until they reach this. */
 const waitMsMin = 10
 
-export class Scrubber {
+export class DiskScrubber {
   bytes = 0
   passes = 0
-  readonly #parts: IntegrityParts
-  readonly #life: Lifetime
-  readonly #verifier: Verifier
+  readonly #parts: IntegrityDeps
+  readonly #life: ServiceLifetime
+  readonly #verifier: ReplicaVerifier
   readonly #findings: Findings
   #owedMs = 0
 
-  constructor(parts: IntegrityParts, life: Lifetime, verifier: Verifier, findings: Findings) {
+  constructor(parts: IntegrityDeps, life: ServiceLifetime, verifier: ReplicaVerifier, findings: Findings) {
     this.#parts = parts
     this.#life = life
     this.#verifier = verifier

@@ -1,30 +1,30 @@
 /** Verifies this node's replicas against their checksums, for the scrubber and after a failed read. */
 import type { SegmentId } from '../../base/ids.ts'
 import { pieceBytes } from '../../log/background-pace.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import { verifyReplica } from '../../log/verify-replica.ts'
-import type { Lifetime } from '../tiering/lifetime.ts'
-import type { IntegrityParts } from './parts.ts'
+import type { ServiceLifetime } from '../tiering/lifetime.ts'
+import type { IntegrityDeps } from './parts.ts'
 
 /** Thrown if the replica was deleted or replaced during a verification or repair. */
 export class ReplicaGone extends Error {}
 
-export class Verifier {
-  readonly #parts: IntegrityParts
-  readonly #life: Lifetime
+export class ReplicaVerifier {
+  readonly #parts: IntegrityDeps
+  readonly #life: ServiceLifetime
   /**
    * A pool of page-aligned buffers, which are costly to allocate. It grows to the highest number of concurrent
    * verifications.
    */
   readonly #idlePages: Buffer[] = []
 
-  constructor(parts: IntegrityParts, life: Lifetime) {
+  constructor(parts: IntegrityDeps, life: ServiceLifetime) {
     this.#parts = parts
     this.#life = life
   }
 
   /** Throws if the node is stopping, or if the replica has been deleted or replaced. */
-  check(copy: SegmentCopy): void {
+  check(copy: SegmentReplica): void {
     this.#life.check()
     if (this.#parts.copies.find(copy.id)?.copy !== copy) throw new ReplicaGone()
   }

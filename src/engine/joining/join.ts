@@ -21,7 +21,7 @@ import { loadPeersFile, savePeersFile } from './known-nodes.ts'
 /** `silent` means that no cluster node responded at that address. */
 export type ContactResponse = JoinResponse | { readonly is: 'silent'; readonly why: string }
 
-export interface Asking {
+export interface JoinOptions {
   readonly clock: Clock
   /** One function for each address of `--join`. None of them rejects. */
   readonly contacts: readonly (() => Promise<ContactResponse>)[]
@@ -47,7 +47,7 @@ export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId>
 }
 
 /** Returns null if the node is stopped first. Rejects with `CONFIG` if the cluster refuses the node. */
-export async function untilAdmitted({ clock, contacts, onWait, isStopped }: Asking): Promise<Admitted | null> {
+export async function untilAdmitted({ clock, contacts, onWait, isStopped }: JoinOptions): Promise<Admitted | null> {
   let said = ''
   let unreachableSinceMs: number | null = null
   for (let restMs = restMsMin; !isStopped(); restMs = nextBackoffMs(restMs, restMsMax)) {

@@ -40,7 +40,7 @@ export function savePeersFile(disk: Disk, nodes: readonly PeerAddress[], joining
   return saveWhole(disk, path, peersTable, { joiningAs, nodes })
 }
 
-export interface KnownNodesParts {
+export interface KnownNodesDeps {
   readonly disk: Disk
   /** This node's address, from its settings. */
   readonly self: PeerAddress
@@ -57,7 +57,7 @@ type Member = Pick<Node, 'metadata' | 'peer' | 'awaitsNewLife' | 'request'>
 const publishMs = 10_000
 
 export class KnownNodes {
-  readonly #parts: KnownNodesParts
+  readonly #parts: KnownNodesDeps
   #others: readonly PeerAddress[]
   /** The metadata from which `#others` was last derived; null before the first `follow`. */
   #seen: readonly unknown[] | null = null
@@ -65,7 +65,7 @@ export class KnownNodes {
   #saving: Promise<void> | null = null
   #isPublishing = false
 
-  constructor(parts: KnownNodesParts) {
+  constructor(parts: KnownNodesDeps) {
     this.#parts = parts
     this.#others = parts.atStart
   }

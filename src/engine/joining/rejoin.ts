@@ -16,7 +16,7 @@ import {
   randomId,
   saveIdentity,
 } from '../../cluster/identity.ts'
-import { leftBehindAdvice, type RefusedDisk, rejoinAdvice, statelessAdvice } from '../../cluster/refused-disk.ts'
+import { leftBehindAdvice, type RefusedDiskError, rejoinAdvice, statelessAdvice } from '../../cluster/refused-disk.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { Random } from '../../io/random.ts'
 import type { NodeDisk } from '../../node/node-disk.ts'
@@ -53,7 +53,7 @@ export async function rejoin(
  * Treats the directory as a backup, because no other node has newer state. A rejoin that the cluster has not accepted
  * is undone, since no disk would be left to accept it.
  */
-export function goOnAsBackup(disk: Disk, identity: NodeIdentity): Promise<NodeIdentity> {
+export function continueAsBackup(disk: Disk, identity: NodeIdentity): Promise<NodeIdentity> {
   const diskId = isRejoining(identity) ? journalDiskOf(identity) : identity.diskId
   return saveIdentity(disk, { ...identity, ...ofOlderState, diskId, hasLostState: false, takesBack: -1 })
 }
@@ -62,7 +62,11 @@ export function goOnAsBackup(disk: Disk, identity: NodeIdentity): Promise<NodeId
  * Records the refusal on disk, which allows `tidelog rejoin` to change the directory, and returns an error that advises
  * it. A stateless node records nothing, because it does not need its directory.
  */
-export async function noteRefusal(disk: NodeDisk | null, identity: NodeIdentity, refusal: RefusedDisk): Promise<Error> {
+export async function noteRefusal(
+  disk: NodeDisk | null,
+  identity: NodeIdentity,
+  refusal: RefusedDiskError,
+): Promise<Error> {
   const isStateless = identity.statelessEra !== notStateless
   // A disk failure is reported separately.
   if (!isStateless) await disk?.noteRefusal(refusal).catch(() => {})

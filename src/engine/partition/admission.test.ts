@@ -4,7 +4,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { testBatch } from '../../log/testing/log.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import type { AppendOutcome, Batch } from '../api/storage.ts'
-import { Admission, type AdmissionParts } from './admission.ts'
+import { AppendAdmission, type AppendAdmissionDeps } from './admission.ts'
 
 function begin() {
   const clock = new ManualClock()
@@ -29,7 +29,7 @@ function begin() {
     ownEpoch: () => 1,
     isOpenFor: () => true,
   }
-  const admission = new Admission(parts as unknown as AdmissionParts)
+  const admission = new AppendAdmission(parts as unknown as AppendAdmissionDeps)
   const add = (untilMs?: number) => {
     const { header, bytes } = testBatch()
     const at = outcomes.push('waits') - 1

@@ -14,34 +14,34 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
-import type { LookGate } from './decompression-limit.ts'
-import { MissedBatches, type Moment } from './missed-batches.ts'
-import { InOrder } from './ordered-queue.ts'
+import type { DecompressionLimit } from './decompression-limit.ts'
+import { MissedProducerBatches, type Moment } from './missed-batches.ts'
+import { OrderedQueue } from './ordered-queue.ts'
 import {
-  isQuickLook,
-  type Looked,
-  look,
-  lookNow,
-  mustBeLookedInto,
-  mustBeReadWhole,
-  unlooked,
+  canValidateInline,
+  needsFullValidation,
+  needsValidation,
+  type ValidationResult,
+  validateRecords,
+  validateRecordsInline,
+  withoutValidation,
 } from './record-validation.ts'
 
 /** The capacity of the log cache and the journal. */
-export interface Room {
+export interface AppendCapacity {
   hasRoom(bytes: number): boolean
   readonly isDiskFull: boolean
   /** Calls `waiter` when capacity may be available again. */
   onRoom(waiter: () => void): () => void
 }
 
-export interface AdmissionParts {
+export interface AppendAdmissionDeps {
   readonly clock: Clock
   readonly compute: Compute
   /** The decompression limit, shared by all partitions of the node. */
-  readonly gate: LookGate
+  readonly gate: DecompressionLimit
   readonly settings: () => TopicSettings
-  readonly room: Room
+  readonly room: AppendCapacity
   /** This node's leader epoch. Null if another node leads, in which case a refused batch is retried there. */
   readonly ownEpoch: () => LeaderEpoch | null
   /** Whether the partition accepts this batch now. If not, this is called again when `room` signals capacity. */
@@ -76,11 +76,11 @@ const lookMs = 250
  */
 const looksBytesMax = 32 << 20
 
-export class Admission {
-  readonly #parts: AdmissionParts
-  readonly #missed = new MissedBatches()
+export class AppendAdmission {
+  readonly #parts: AppendAdmissionDeps
+  readonly #missed = new MissedProducerBatches()
   /** Batches that are being validated, and those queued behind them. */
-  readonly #looks = new InOrder<Looked>()
+  readonly #looks = new OrderedQueue<ValidationResult>()
   #waiting: Waiting[] = []
   /** When a waiting batch was last taken. */
   #movedMs = Number.NEGATIVE_INFINITY
@@ -89,7 +89,7 @@ export class Admission {
   /** Once set, the error for all further batches. */
   #end: Refused | null = null
 
-  constructor(parts: AdmissionParts) {
+  constructor(parts: AppendAdmissionDeps) {
     this.#parts = parts
   }
 
@@ -184,23 +184,23 @@ export class Admission {
   }
 
   #mustBeLookedInto({ header }: Batch): boolean {
-    return mustBeLookedInto(this.#parts.settings(), header, this.#parts.clock.nowMs())
+    return needsValidation(this.#parts.settings(), header, this.#parts.clock.nowMs())
   }
 
-  #look(batch: Batch): Looked | Promise<Looked> {
+  #look(batch: Batch): ValidationResult | Promise<ValidationResult> {
     const { clock, compute, gate } = this.#parts
     const settings = this.#parts.settings()
     if (!this.#mustBeLookedInto(batch)) return { error: 'NONE', batch }
-    if (isQuickLook(settings, batch.header)) return lookNow(batch, settings, clock.nowMs())
+    if (canValidateInline(settings, batch.header)) return validateRecordsInline(batch, settings, clock.nowMs())
     const looking = gate.pass(
       batch.bytes.length,
-      async () => this.#end ?? look(batch, this.#parts.settings(), clock.nowMs(), compute),
+      async () => this.#end ?? validateRecords(batch, this.#parts.settings(), clock.nowMs(), compute),
       // Wait until the deadline only if validation is mandatory. A batch that can be stored without it should not delay
       // its producer.
-      mustBeReadWhole(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - lookMs : null,
+      needsFullValidation(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - lookMs : null,
     )
     return looking.then(
-      looked => looked ?? unlooked(batch, settings, clock.nowMs()) ?? tooManyLooks,
+      looked => looked ?? withoutValidation(batch, settings, clock.nowMs()) ?? tooManyLooks,
       error => {
         this.#parts.fail(error)
         return failedLook

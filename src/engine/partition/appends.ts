@@ -6,27 +6,27 @@ import type { ProduceError, ProduceResult } from '../../chain/events.ts'
 import { producerOf } from '../../chain/queries.ts'
 import { membersOf, unmetMinInsync } from '../../config/min-insync.ts'
 import { isAheadOf } from '../../log/producers.ts'
-import { NewPayload } from '../../node/stored-copies.ts'
+import { ProducedBatchPayload } from '../../node/stored-copies.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'
 import { behindGap } from '../api/sequence-gap.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { Admittance } from '../diskless/journal-writer.ts'
-import { Admission, refuse, slowReplicas } from './admission.ts'
+import { AppendAdmission, refuse, slowReplicas } from './admission.ts'
 import type { PartitionRolls } from './rolls.ts'
 import type { PartitionState } from './state.ts'
 
 export class PartitionAppends {
   readonly #state: PartitionState
   readonly #rolls: PartitionRolls
-  readonly #admission: Admission
+  readonly #admission: AppendAdmission
 
   constructor(state: PartitionState, rolls: PartitionRolls) {
     const { node, log } = state
     const { clock, compute, gate, settings, fail } = state.parts
     this.#state = state
     this.#rolls = rolls
-    this.#admission = new Admission({
+    this.#admission = new AppendAdmission({
       clock,
       compute,
       gate,
@@ -152,7 +152,7 @@ export class PartitionAppends {
     const transaction = batch.transaction ?? transactionPart(header, batch.bytes)
     // A transactional batch is never delayed, because the transaction's next step waits for it.
     const mayWait = batch.place?.order.mayWait === true && transaction === null
-    const payload = new NewPayload(header, batch.bytes, mayWait)
+    const payload = new ProducedBatchPayload(header, batch.bytes, mayWait)
     const base = acks === 0 ? this.#state.logEndOffset : (0 as Offset)
     const records = lastOffsetDelta + 1
     const toChain = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { LookGate } from './decompression-limit.ts'
+import { DecompressionLimit } from './decompression-limit.ts'
 
 const limits = { atOnceMax: 2, bytesMax: 100, waitMsMax: 50 }
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
@@ -9,7 +9,7 @@ const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 /** Tasks that go through a gate, each ended by hand. */
 function start() {
   const clock = new ManualClock()
-  const gate = new LookGate(clock, limits)
+  const gate = new DecompressionLimit(clock, limits)
   const begun: string[] = []
   const ends = new Map<string, () => void>()
   const pass = (name: string, bytes = 10) =>

@@ -7,7 +7,7 @@
 import { withinBudget } from '../../base/memory-budget.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 
-export interface LookLimits {
+export interface DecompressionSettings {
   readonly atOnceMax: number
   /** The limit on the compressed size of the batches that are waiting or being validated. */
   readonly bytesMax: number
@@ -15,7 +15,7 @@ export interface LookLimits {
 }
 
 /** Two at a time, so that one batch is decompressed while the previous one is compressed again. */
-export const defaultLookLimits: LookLimits = { atOnceMax: 2, bytesMax: 64 << 20, waitMsMax: 5000 }
+export const defaultLookLimits: DecompressionSettings = { atOnceMax: 2, bytesMax: 64 << 20, waitMsMax: 5000 }
 
 interface Waiting {
   readonly until: number
@@ -23,9 +23,9 @@ interface Waiting {
   readonly giveUp: () => void
 }
 
-export class LookGate {
+export class DecompressionLimit {
   readonly #clock: Clock
-  readonly #limits: LookLimits
+  readonly #limits: DecompressionSettings
   #underway = 0
   #bytes = 0
   #waiting: Waiting[] = []

@@ -5,7 +5,7 @@ import { archivedEnd } from '../../chain/segment.ts'
 import { newestBatch } from '../../log/producers.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
-import type { SegmentTimes } from './segment-times.ts'
+import type { LegacySegmentTimestamps } from './segment-times.ts'
 import type { PartitionState } from './state.ts'
 
 /** Excludes segments below the log start offset, which are about to be deleted. Kafka does not count them either. */
@@ -43,7 +43,7 @@ export function activeProducersOf(state: PartitionState): readonly ActiveProduce
   }))
 }
 
-export function segmentsOf(partition: PartitionState, times: SegmentTimes): readonly SegmentFacts[] {
+export function segmentsOf(partition: PartitionState, times: LegacySegmentTimestamps): readonly SegmentFacts[] {
   const { nodes } = partition.node.metadata
   const here = new Map(partition.log.copies.map(segment => [segment.id, segment]))
   return (partition.record?.chain ?? []).map(segment => {

@@ -28,7 +28,7 @@ function endOfGap({ chain }: Partition, segment: Segment): Offset {
  * are none yet, returns an empty batch that moves the consumer to the gap's end; otherwise it would never reach the end
  * of the log.
  */
-export async function readBehindGap(
+export async function readAfterGap(
   { record, segment }: { readonly record: Partition; readonly segment: Segment },
   request: ReadRequest,
   read: (request: ReadRequest) => ReadOutcome | Promise<ReadOutcome>,

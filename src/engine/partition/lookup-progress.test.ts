@@ -1,13 +1,13 @@
 /** A lookup by time beside local retention, which deletes each replica just before the lookup reaches it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
-import { findByTime, findMaxTimestamp, type LookUp } from './time-lookup.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
+import { findByTime, findMaxTimestamp, type TimeLookup } from './time-lookup.ts'
 
 /** Segments of one record each, whose timestamp is its offset. `searched` has those that were asked of the object store. */
 function deletedReplicas(count: number) {
   const searched: number[] = []
-  const inPlaceOf = ({ base, end }: SegmentCopy) => {
+  const inPlaceOf = ({ base, end }: SegmentReplica) => {
     const find = async (timestampMs: number | null) => {
       searched.push(base)
       return base >= (timestampMs ?? 0) ? { offset: base, timestampMs: base, leaderEpoch: 0 } : null
@@ -15,7 +15,7 @@ function deletedReplicas(count: number) {
     return [{ base, end, maxTimestamp: base, sealedAtMs: null, find }]
   }
   const segments = Array.from({ length: count }, (_, base) => ({ base, end: base + 1, isDropped: true }))
-  return { searched, lookUp: { log: { logStartOffset: 1 }, segments, inPlaceOf } as unknown as LookUp }
+  return { searched, lookUp: { log: { logStartOffset: 1 }, segments, inPlaceOf } as unknown as TimeLookup }
 }
 
 test('a lookup by time searches each retained segment once, in order', async () => {

@@ -8,29 +8,29 @@ import { archivedEnd, isGivenUp, type PartitionId, type Partition as PartitionRe
 import type { Node } from '../../node/node.ts'
 import { canWait } from '../api/faults.ts'
 import { otherReplicas } from '../api/segment-place.ts'
-import type { FoundRecord, OtherCopies } from '../api/storage.ts'
-import type { ArchivedReads } from '../tiering/tiered-reads.ts'
-import type { SegmentTimes } from './segment-times.ts'
+import type { FoundRecord, RemoteReplicas } from '../api/storage.ts'
+import type { TieredReads } from '../tiering/tiered-reads.ts'
+import type { LegacySegmentTimestamps } from './segment-times.ts'
 import type { PartitionState } from './state.ts'
 import {
-  CopyGone,
   findAmong,
   findByTime,
   findMaxTimestamp,
   findNearTime,
   inOrder,
-  type LookUp,
-  type SegmentElsewhere,
+  type RemoteSegment,
+  ReplicaDeleted,
+  type TimeLookup,
 } from './time-lookup.ts'
 
 /** The maximum number of attempts for a lookup whose replicas are deleted or found corrupt meanwhile. */
 const looksMax = 10
 
-export class PartitionLookUps {
+export class PartitionLookups {
   readonly #state: PartitionState
-  readonly #times: SegmentTimes
+  readonly #times: LegacySegmentTimestamps
 
-  constructor(state: PartitionState, times: SegmentTimes) {
+  constructor(state: PartitionState, times: LegacySegmentTimestamps) {
     this.#state = state
     this.#times = times
   }
@@ -47,11 +47,11 @@ export class PartitionLookUps {
     return this.#looking(within, findMaxTimestamp)
   }
 
-  async #looking<T>(within: Offset | undefined, find: (lookUp: LookUp) => Promise<T>) {
+  async #looking<T>(within: Offset | undefined, find: (lookUp: TimeLookup) => Promise<T>) {
     for (let look = 0; look < looksMax; look++) {
       const segments = this.#segments(within)
       const searched = [...segments]
-      const inPlaceOf: LookUp['inPlaceOf'] = gone => {
+      const inPlaceOf: TimeLookup['inPlaceOf'] = gone => {
         const now = this.#segments(within).filter(
           ({ base, end }) => (gone.end === null || base < gone.end) && (end === null || end > gone.base),
         )
@@ -65,7 +65,7 @@ export class PartitionLookUps {
         const found = await find(lookUp)
         if (!metCorruption()) return found
       } catch (error) {
-        if (!(error instanceof CopyGone || (canWait(error) && metCorruption()))) throw error
+        if (!(error instanceof ReplicaDeleted || (canWait(error) && metCorruption()))) throw error
       }
     }
     throw new TidelogError('OVERLOADED', 'segments are deleted from the disk faster than they can be searched')
@@ -75,7 +75,7 @@ export class PartitionLookUps {
     return this.#state.parts.copies.checks?.isAvoided(id) === true
   }
 
-  #segments(within?: Offset): LookUp['segments'] {
+  #segments(within?: Offset): TimeLookup['segments'] {
     if (within !== undefined && this.#state.node.partitions.readLimit(this.#state.id, within).kind !== 'here') {
       throw new TidelogError('OVERLOADED', 'this node does not have the segment')
     }
@@ -88,7 +88,7 @@ export class PartitionLookUps {
     return elsewhere.length === 0 ? here : inOrder(here, elsewhere)
   }
 
-  #elsewhere(): SegmentElsewhere[] {
+  #elsewhere(): RemoteSegment[] {
     const record = this.#state.record
     if (record === null) return []
     const { id, node, others, archived, log } = this.#state
@@ -103,11 +103,11 @@ export class PartitionLookUps {
   }
 }
 
-export interface ElsewhereAsked {
+export interface RemoteLookupDeps {
   readonly node: Node
-  readonly others: OtherCopies | null
-  readonly archived: ArchivedReads | null
-  readonly lookUp: Pick<LookUp, 'log' | 'compute'>
+  readonly others: RemoteReplicas | null
+  readonly archived: TieredReads | null
+  readonly lookUp: Pick<TimeLookup, 'log' | 'compute'>
   /** Whether this node's replica may be corrupt. */
   readonly isAvoided: (segment: SegmentId) => boolean
 }
@@ -116,7 +116,7 @@ export interface ElsewhereAsked {
  * The segments of which this node has no complete and valid replica. They are searched in the object store or on other
  * nodes.
  */
-function segmentsElsewhere(id: PartitionId, record: PartitionRecord, asked: ElsewhereAsked): SegmentElsewhere[] {
+function segmentsElsewhere(id: PartitionId, record: PartitionRecord, asked: RemoteLookupDeps): RemoteSegment[] {
   const { node, others, archived, lookUp, isAvoided } = asked
   return record.chain.flatMap((segment, i) => {
     const { base, maxTimestamp } = segment

@@ -5,7 +5,7 @@
  * would then be out of order, or be mistaken for a duplicate and lost.
  */
 import type { LeaderEpoch } from '../../base/ids.ts'
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import { isLaterSequence } from '../../log/producers.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 
@@ -28,8 +28,8 @@ const rememberedMs = 60_000
 /** Producers remembered per partition; beyond it the oldest is forgotten. */
 const producersMax = 1000
 
-export class MissedBatches {
-  readonly #missed = new NewestMap<number, Missed>(producersMax)
+export class MissedProducerBatches {
+  readonly #missed = new BoundedMap<number, Missed>(producersMax)
 
   get isEmpty(): boolean {
     return this.#missed.size === 0

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
-import { InOrder } from './ordered-queue.ts'
+import { OrderedQueue } from './ordered-queue.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
 test('what is ready and has nobody before it is handed on at once', () => {
-  const queue = new InOrder<number>()
+  const queue = new OrderedQueue<number>()
   const seen: number[] = []
   for (let i = 0; i < 3; i++) queue.add(1, i, value => seen.push(value))
   assert.deepEqual(seen, [0, 1, 2])
@@ -17,7 +17,7 @@ test('everything is handed on once, in the order in which it came, whenever it b
   const anyThing = fc.record({ isReady: fc.boolean(), afterTurns: fc.nat(4) })
   await fc.assert(
     fc.asyncProperty(fc.array(anyThing, { maxLength: 20 }), async things => {
-      const queue = new InOrder<number>()
+      const queue = new OrderedQueue<number>()
       const seen: number[] = []
       things.forEach(({ isReady, afterTurns }, i) => {
         const later = async () => {
@@ -38,7 +38,7 @@ test('everything is handed on once, in the order in which it came, whenever it b
 })
 
 test('at its end all that waits is handed on as one thing, and nothing after it', async () => {
-  const queue = new InOrder<string>()
+  const queue = new OrderedQueue<string>()
   const seen: string[] = []
   const first = Promise.withResolvers<string>()
   queue.add(3, first.promise, value => seen.push(value))

@@ -8,7 +8,7 @@ interface Entry<T> {
   ready: { readonly value: T } | null
 }
 
-export class InOrder<T> {
+export class OrderedQueue<T> {
   #entries: Entry<T>[] = []
   #weight = 0
 

@@ -31,13 +31,13 @@ import type {
 import { PartitionAppends } from './appends.ts'
 import { activeProducersOf, segmentsOf, storedBytesOf, tiersOf } from './describe.ts'
 import { endOfEpoch, epochOf, hasRecentTakeover } from './leader-epochs.ts'
-import { PartitionLookUps } from './lookups.ts'
+import { PartitionLookups } from './lookups.ts'
 import { isReadReplica, readReplicasOf } from './read-replicas.ts'
 import { PartitionReads } from './reads.ts'
 import { PartitionRetention, type Retained } from './retention.ts'
 import { PartitionRolls } from './rolls.ts'
-import { SegmentTimes } from './segment-times.ts'
-import { type Leadership, type PartitionParts, PartitionState } from './state.ts'
+import { LegacySegmentTimestamps } from './segment-times.ts'
+import { type Leadership, type PartitionDeps, PartitionState } from './state.ts'
 import { markerBatch, PartitionTransactions } from './transactions.ts'
 
 export class Partition implements PartitionStore {
@@ -45,7 +45,7 @@ export class Partition implements PartitionStore {
   readonly index: number
   readonly #state: PartitionState
   /** Each helper is created on first use, because most of ten thousand partitions get no request soon after a start. */
-  #madeTimes: SegmentTimes | null = null
+  #madeTimes: LegacySegmentTimestamps | null = null
   #madeAppends: PartitionAppends | null = null
   #madeRolls: PartitionRolls | null = null
   #madeReads: PartitionReads | null = null
@@ -54,7 +54,7 @@ export class Partition implements PartitionStore {
   /** The leader and its epoch at the last change of the metadata. */
   #led: Leadership | null
 
-  constructor(id: PartitionId, parts: PartitionParts) {
+  constructor(id: PartitionId, parts: PartitionDeps) {
     this.topicId = id.topicId
     this.index = id.index
     this.#state = new PartitionState(id, parts)
@@ -70,8 +70,8 @@ export class Partition implements PartitionStore {
     return this.#state.traffic
   }
 
-  get #times(): SegmentTimes {
-    this.#madeTimes ??= new SegmentTimes(this.#state.log, this.#state.parts.compute)
+  get #times(): LegacySegmentTimestamps {
+    this.#madeTimes ??= new LegacySegmentTimestamps(this.#state.log, this.#state.parts.compute)
     if (this.#state.isClosed) this.#madeTimes.close()
     return this.#madeTimes
   }
@@ -81,8 +81,8 @@ export class Partition implements PartitionStore {
     return this.#madeTransactions
   }
 
-  get #lookUps(): PartitionLookUps {
-    return new PartitionLookUps(this.#state, this.#times)
+  get #lookUps(): PartitionLookups {
+    return new PartitionLookups(this.#state, this.#times)
   }
 
   get #retention(): PartitionRetention {

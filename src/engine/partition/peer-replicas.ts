@@ -25,9 +25,9 @@ import {
   tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
-import type { Forwarder } from '../api/forward.ts'
+import type { RequestForwarder } from '../api/forward.ts'
 import { type AskNode, peerApi, peerTable } from '../api/peer-api.ts'
-import type { CopyRead, FoundRecord, OtherCopies, ReadRequest, Storage } from '../api/storage.ts'
+import type { FoundRecord, ReadRequest, RemoteReplicas, ReplicaRead, Storage } from '../api/storage.ts'
 
 const partition = { topicId: uuid, index: int32 }
 
@@ -90,15 +90,15 @@ const underWayMax = 32
 const holderMsMax = 2_000
 const waitMsMax = 5_000
 
-export class CopiesElsewhere implements OtherCopies {
+export class PeerReplicas implements RemoteReplicas {
   readonly ask: AskNode = (nodeId, api, body, waitMs) => this.#forwarder.askNode(nodeId, api, body, waitMs)
-  readonly #forwarder: Forwarder
+  readonly #forwarder: RequestForwarder
   readonly #storage: Pick<Storage, 'nodes'>
   readonly #clock: Clock
   readonly #underWay = new Map<NodeId, number>()
 
   constructor(parts: {
-    readonly forwarder: Forwarder
+    readonly forwarder: RequestForwarder
     readonly storage: Pick<Storage, 'nodes'>
     readonly clock: Clock
   }) {
@@ -112,7 +112,7 @@ export class CopiesElsewhere implements OtherCopies {
     holders: readonly NodeId[],
     request: ReadRequest,
     onRefusal?: (error: KafkaErrorName) => void,
-  ): Promise<CopyRead | null> {
+  ): Promise<ReplicaRead | null> {
     const { from, minOne } = request
     const bytesMax = Math.min(request.bytesMax, readBytesMax)
     const answer = await this.#ask(holders, readApi, { ...id, from, bytesMax, minOne }, ({ errorCode, records }) => {

@@ -7,7 +7,7 @@ import { segmentAt } from '../../chain/segment.ts'
 import type { SegmentRead } from '../../log/read.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 import { readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
-import { isInGap, readBehindGap } from './gaps.ts'
+import { isInGap, readAfterGap } from './gaps.ts'
 import { nextRecordTime, type Readable } from './next-record-time.ts'
 import { type Miss, readRemote } from './remote-reads.ts'
 import type { PartitionState } from './state.ts'
@@ -59,7 +59,7 @@ export class PartitionReads {
     const segment = record === null ? null : segmentAt(record, request.from)
     if (record === null || segment === null) return null
     if (!isInGap(segment, request.from)) return null
-    return readBehindGap({ record, segment }, request, one => this.read(one), this.#outcome('NONE'))
+    return readAfterGap({ record, segment }, request, one => this.read(one), this.#outcome('NONE'))
   }
 
   async #readRemote(request: ReadRequest, own: Miss | 'no replica'): Promise<ReadOutcome> {

@@ -15,12 +15,12 @@ import type { Node } from '../../node/node.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
-import type { Archive } from '../tiering/tiering.ts'
+import type { Tiering } from '../tiering/tiering.ts'
 
-export interface RebuildParts {
+export interface RebuildDeps {
   readonly clock: Clock
   readonly node: Node
-  readonly archive: Archive | null
+  readonly archive: Tiering | null
 }
 
 const readBytesMax = 1 << 20
@@ -31,7 +31,7 @@ const retryMs = 200
  * batches that must be replayed are lost.
  */
 export async function rebuildProducers(
-  { clock, node, archive }: RebuildParts,
+  { clock, node, archive }: RebuildDeps,
   partition: PartitionStore | undefined,
   segment: SegmentId,
 ): Promise<readonly ProducerState[] | null> {

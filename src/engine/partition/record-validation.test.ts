@@ -11,7 +11,13 @@ import { batchCrcMatches, batchHeaderBytes, codecOfBatch, readBatchHeader } from
 import { timesOfRecords } from '../../wire/record-times.ts'
 import { readRecords } from '../../wire/records.ts'
 import type { Batch } from '../api/storage.ts'
-import { isQuickLook, type Looked, look, lookNow, mustBeLookedInto } from './record-validation.ts'
+import {
+  canValidateInline,
+  needsValidation,
+  type ValidationResult,
+  validateRecords,
+  validateRecordsInline,
+} from './record-validation.ts'
 
 const now = Date.UTC(2026, 0, 1)
 const configs = brokerConfigs()
@@ -53,24 +59,24 @@ function batchOf(records: readonly RecordDraft[], options: BatchOptions = {}): B
 const packedAs = (codec: Packed) => ({ compression: { codec, compress: packers[codec] } })
 const three: readonly RecordDraft[] = ['a', 'b', 'c'].map(key => ({ key, value: `the value of ${key}`.repeat(20) }))
 
-const done = (looked: Looked): Batch => {
+const done = (looked: ValidationResult): Batch => {
   assert.equal(looked.error, 'NONE')
   return (looked as { batch: Batch }).batch
 }
-const errorsOf = (looked: Looked) =>
+const errorsOf = (looked: ValidationResult) =>
   looked.error === 'NONE' ? [] : [looked.error, ...(looked.recordErrors ?? []).map(({ batchIndex }) => batchIndex)]
 
 test('only topics that are compacted, or name another codec, have their batches looked into', () => {
   const plain = batchOf(three).header
   const gzipped = batchOf(three, packedAs('gzip')).header
   const asks = (given: Record<string, string>) =>
-    [plain, gzipped].map(header => mustBeLookedInto(settings(given), header, now))
+    [plain, gzipped].map(header => needsValidation(settings(given), header, now))
   assert.deepEqual(asks({}), [false, false])
   assert.deepEqual(asks({ 'cleanup.policy': 'compact' }), [true, true])
   assert.deepEqual(asks({ 'compression.type': 'gzip' }), [true, false])
   assert.deepEqual(asks({ 'compression.type': 'uncompressed' }), [false, true])
   const isQuick = (given: Record<string, string>) =>
-    [plain, gzipped].map(header => isQuickLook(settings(given), header))
+    [plain, gzipped].map(header => canValidateInline(settings(given), header))
   assert.deepEqual(isQuick({ 'cleanup.policy': 'compact' }), [true, false])
   assert.deepEqual(isQuick({ 'cleanup.policy': 'compact', 'compression.type': 'gzip' }), [false, false])
 })
@@ -89,7 +95,7 @@ for (const [from, to] of [
     })
     const frozen = Buffer.from(flattenRope(before.bytes))
     const type = to === 'none' ? 'uncompressed' : to
-    const { header, bytes } = done(await look(before, settings({ 'compression.type': type }), now, compute))
+    const { header, bytes } = done(await validateRecords(before, settings({ 'compression.type': type }), now, compute))
     assert.ok(flattenRope(before.bytes).equals(frozen), 'what came is not changed')
     assert.ok(batchCrcMatches(bytes, header))
     assert.deepEqual([codecOfBatch(header), header.bytes], [to, bytes.length])
@@ -112,7 +118,9 @@ test('the levels are those of the topic, and the highest timestamp that of the r
   const records = [5, 30, 20].map(ms => ({ key: 'k', timestampMs: now + ms }))
   const batch = batchOf(records, { maxTimestamp: now + 20 })
   for (const type of ['gzip', 'zstd']) {
-    const { header } = done(await look(batch, settings({ ...levels, 'compression.type': type }), now, compute))
+    const { header } = done(
+      await validateRecords(batch, settings({ ...levels, 'compression.type': type }), now, compute),
+    )
     assert.equal(header.maxTimestamp, now + 30)
   }
   assert.deepEqual(compute.levels, [9, -7])
@@ -121,30 +129,30 @@ test('the levels are those of the topic, and the highest timestamp that of the r
 test('pitfall 24, 25: a compacted topic refuses a batch for its records without a key, and says which', async () => {
   const compacted = settings({ 'cleanup.policy': 'compact' })
   const records = [{ key: 'a' }, { key: null, value: 'v' }, { key: '' }, { value: 'w' }]
-  assert.deepEqual(errorsOf(lookNow(batchOf(records), compacted, now)), ['INVALID_RECORD', 1, 3])
+  assert.deepEqual(errorsOf(validateRecordsInline(batchOf(records), compacted, now)), ['INVALID_RECORD', 1, 3])
   const gzipped = batchOf(records, packedAs('gzip'))
-  assert.deepEqual(errorsOf(await look(gzipped, compacted, now, compute)), ['INVALID_RECORD', 1, 3])
+  assert.deepEqual(errorsOf(await validateRecords(gzipped, compacted, now, compute)), ['INVALID_RECORD', 1, 3])
   const good = batchOf(three, packedAs('gzip'))
-  assert.equal(done(await look(good, compacted, now, compute)), good, 'as it came')
-  assert.equal(lookNow(batchOf(records), settings({ 'compression.type': 'gzip' }), now).error, 'NONE')
+  assert.equal(done(await validateRecords(good, compacted, now, compute)), good, 'as it came')
+  assert.equal(validateRecordsInline(batchOf(records), settings({ 'compression.type': 'gzip' }), now).error, 'NONE')
   const many = batchOf(Array.from({ length: 500 }, () => ({ value: 'v' })))
-  assert.equal(errorsOf(lookNow(many, compacted, now)).length, 101)
+  assert.equal(errorsOf(validateRecordsInline(many, compacted, now)).length, 101)
 })
 
 test('whoever has a batch looked into has the times of its records looked at', () => {
   const records = [0, 7_200_000, -1000].map(ms => ({ key: 'k', timestampMs: now + ms }))
   const rules = { 'cleanup.policy': 'compact', 'message.timestamp.before.max.ms': '500' }
   const batch = batchOf(records, { maxTimestamp: now })
-  assert.deepEqual(errorsOf(lookNow(batch, settings(rules), now)), ['INVALID_TIMESTAMP', 1, 2])
+  assert.deepEqual(errorsOf(validateRecordsInline(batch, settings(rules), now)), ['INVALID_TIMESTAMP', 1, 2])
   const stamped = settings({ ...rules, 'message.timestamp.type': 'LogAppendTime' })
-  assert.equal(lookNow(batch, stamped, now).error, 'NONE')
+  assert.equal(validateRecordsInline(batch, stamped, now).error, 'NONE')
   const timeless = batchOf([{ key: 'k', timestampMs: -1 }], { baseTimestamp: -1 })
-  assert.equal(lookNow(timeless, settings(rules), now).error, 'NONE')
+  assert.equal(validateRecordsInline(timeless, settings(rules), now).error, 'NONE')
 })
 
 test('what does not decode, lies about its records or unfolds to too much is refused for good', async () => {
   const gzip = settings({ 'compression.type': 'gzip' })
-  const outcome = async (batch: Batch, rules = gzip) => errorsOf(await look(batch, rules, now, compute))
+  const outcome = async (batch: Batch, rules = gzip) => errorsOf(await validateRecords(batch, rules, now, compute))
   const garbage = { codec: 'zstd', compress: () => Buffer.from('what is this') } as const
   assert.deepEqual(await outcome(batchOf(three, { compression: garbage })), ['INVALID_RECORD'])
   const noRecords = { codec: 'zstd', compress: () => zstdCompressSync(Buffer.from('what is this')) } as const
@@ -162,12 +170,13 @@ test('pitfall 22: limits are of the batch as it is stored', async () => {
   const uncompressed = { 'compression.type': 'uncompressed', 'max.message.bytes': '1000' }
   const batch = batchOf([{ key: 'a', value: 'v'.repeat(2000) }], packedAs('gzip'))
   assert.ok(batch.bytes.length < 1000)
-  const outcome = async (given: Record<string, string>) => errorsOf(await look(batch, settings(given), now, compute))
+  const outcome = async (given: Record<string, string>) =>
+    errorsOf(await validateRecords(batch, settings(given), now, compute))
   assert.deepEqual(await outcome(uncompressed), ['MESSAGE_TOO_LARGE'])
   assert.deepEqual(await outcome({ ...uncompressed, 'max.message.bytes': '3000' }), [])
   const long = batchOf([{ key: 'a', value: Buffer.alloc(2 << 20) }], packedAs('gzip'))
   const short = { ...uncompressed, 'max.message.bytes': `${4 << 20}`, 'segment.bytes': `${1 << 20}` }
-  assert.deepEqual(errorsOf(await look(long, settings(short), now, compute)), ['RECORD_LIST_TOO_LARGE'])
+  assert.deepEqual(errorsOf(await validateRecords(long, settings(short), now, compute)), ['RECORD_LIST_TOO_LARGE'])
 })
 
 test('what goes wrong here is no fault of the producer, who tries again', async () => {
@@ -175,8 +184,8 @@ test('what goes wrong here is no fault of the producer, who tries again', async 
   const batch = batchOf(three, packedAs('gzip'))
   const zstd = settings({ 'compression.type': 'zstd' })
   for (const code of ['OVERLOADED', 'CLOSED'] as const) {
-    const looked = await look(batch, zstd, now, failing(new TidelogError(code, 'busy')))
+    const looked = await validateRecords(batch, zstd, now, failing(new TidelogError(code, 'busy')))
     assert.equal(looked.error, 'KAFKA_STORAGE_ERROR')
   }
-  await assert.rejects(look(batch, zstd, now, failing(new Error('a fault of the program'))))
+  await assert.rejects(validateRecords(batch, zstd, now, failing(new Error('a fault of the program'))))
 })

@@ -10,7 +10,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import { crc32cOfRope, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import { type Codec, type Compute, codecs, unfoldedBytesMax } from '../../io/compute.ts'
+import { type Codec, type Compute, codecs, decompressedBytesMax } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -26,11 +26,11 @@ import {
   writeInt64,
 } from '../../wire/record-batch.ts'
 import { checkRecords } from '../../wire/records.ts'
-import { isTimely, type TimestampRules, whyUntimely } from '../../wire/timestamp-rules.ts'
+import { isTimestampInRange, type TimestampRules, timestampRangeError } from '../../wire/timestamp-rules.ts'
 import type { Batch, RecordError, Refused } from '../api/storage.ts'
 
 /** The batch as it will be stored, or the reason for its refusal. */
-export type Looked = { readonly error: 'NONE'; readonly batch: Batch } | Refused
+export type ValidationResult = { readonly error: 'NONE'; readonly batch: Batch } | Refused
 
 /** The maximum number of record errors that are reported for a batch. */
 export const recordErrorsMax = 100
@@ -44,14 +44,14 @@ export const recordErrorsMax = 100
 export const headerLagMsMax = 5000
 
 /** Whether the batch's records must be inspected because its header is not enough. */
-export function mustBeLookedInto(settings: TopicSettings, header: BatchHeader, nowMs: number): boolean {
+export function needsValidation(settings: TopicSettings, header: BatchHeader, nowMs: number): boolean {
   // A transaction marker is created by the broker and needs no validation.
   if (header.attributes & controlBit) return false
-  return mustBeReadWhole(settings, header) || areTimesDoubtful(settings, header, nowMs)
+  return needsFullValidation(settings, header) || areTimesDoubtful(settings, header, nowMs)
 }
 
 /** Whether the topic requires more than a timestamp check: keys for compaction, or another codec. */
-export function mustBeReadWhole({ compacts, compressionType }: TopicSettings, header: BatchHeader): boolean {
+export function needsFullValidation({ compacts, compressionType }: TopicSettings, header: BatchHeader): boolean {
   return compacts || (compressionType !== 'producer' && codecNamed(compressionType) !== codecOfBatch(header))
 }
 
@@ -63,7 +63,11 @@ function areTimesDoubtful(settings: TopicSettings, header: BatchHeader, nowMs: n
   if (settings.timestampType !== 'CreateTime' || codecOfBatch(header) === 'none') return false
   const { baseTimestamp, maxTimestamp } = header
   const rules = timestampRules(settings, nowMs)
-  return !(maxTimestamp >= nowMs - headerLagMsMax && isTimely(maxTimestamp, rules) && isTimely(baseTimestamp, rules))
+  return !(
+    maxTimestamp >= nowMs - headerLagMsMax &&
+    isTimestampInRange(maxTimestamp, rules) &&
+    isTimestampInRange(baseTimestamp, rules)
+  )
 }
 
 function timestampRules({ timestampBeforeMaxMs, timestampAfterMaxMs }: TopicSettings, nowMs: number): TimestampRules {
@@ -71,7 +75,7 @@ function timestampRules({ timestampBeforeMaxMs, timestampAfterMaxMs }: TopicSett
 }
 
 /** Whether the batch is cheap to validate on the event loop, because it needs neither decompression nor compression. */
-export function isQuickLook(settings: TopicSettings, header: BatchHeader): boolean {
+export function canValidateInline(settings: TopicSettings, header: BatchHeader): boolean {
   return codecOfBatch(header) === 'none' && targetOf(settings, header) === null
 }
 
@@ -79,8 +83,8 @@ export function isQuickLook(settings: TopicSettings, header: BatchHeader): boole
  * The fallback for a batch that got no decompression slot. Returns null if the batch cannot be stored without
  * validation.
  */
-export function unlooked(batch: Batch, settings: TopicSettings, nowMs: number): Looked | null {
-  return mustBeReadWhole(settings, batch.header) ? null : { error: 'NONE', batch: asWrittenNow(batch, nowMs) }
+export function withoutValidation(batch: Batch, settings: TopicSettings, nowMs: number): ValidationResult | null {
+  return needsFullValidation(settings, batch.header) ? null : { error: 'NONE', batch: asWrittenNow(batch, nowMs) }
 }
 
 /**
@@ -91,8 +95,8 @@ function asWrittenNow(batch: Batch, nowMs: number): Batch {
   return { ...batch, header: stampCreateTime(batch.bytes, batch.header, nowMs) }
 }
 
-/** Validates a batch synchronously. Only for batches that pass `isQuickLook`. */
-export function lookNow(batch: Batch, settings: TopicSettings, nowMs: number): Looked {
+/** Validates a batch synchronously. Only for batches that pass `canValidateInline`. */
+export function validateRecordsInline(batch: Batch, settings: TopicSettings, nowMs: number): ValidationResult {
   try {
     const { refusal } = judge(batch.header, recordsOf(batch), settings, nowMs)
     return refusal ?? { error: 'NONE', batch }
@@ -102,12 +106,17 @@ export function lookNow(batch: Batch, settings: TopicSettings, nowMs: number): L
 }
 
 /** Validates a batch in a worker thread, and recompresses it if required. Rejects only on a bug. */
-export async function look(batch: Batch, settings: TopicSettings, nowMs: number, compute: Compute): Promise<Looked> {
+export async function validateRecords(
+  batch: Batch,
+  settings: TopicSettings,
+  nowMs: number,
+  compute: Compute,
+): Promise<ValidationResult> {
   const { header } = batch
   try {
-    const timed = mustBeReadWhole(settings, header) ? null : await timeBatch(batch, settings, nowMs, compute)
+    const timed = needsFullValidation(settings, header) ? null : await timeBatch(batch, settings, nowMs, compute)
     if (timed !== null) return { error: 'NONE', batch: timed }
-    const records = await unfold(batch, settings, compute)
+    const records = await decompressRecords(batch, settings, compute)
     const { refusal, maxTimestamp } = judge(header, records, settings, nowMs)
     if (refusal !== null) return refusal
     const target = targetOf(settings, header)
@@ -136,8 +145,8 @@ async function timeBatch(
   try {
     const codec = codecOfBatch(header) ?? 'none'
     const times = await compute.timesOf(codec, recordsOf(batch), header, unfoldedMaxOf(settings))
-    if (times === null || !(times.max === noTimestamp || isTimely(times.max, rules))) return null
-    if (times.min !== Number.POSITIVE_INFINITY && !isTimely(times.min, rules)) return null
+    if (times === null || !(times.max === noTimestamp || isTimestampInRange(times.max, rules))) return null
+    if (times.min !== Number.POSITIVE_INFINITY && !isTimestampInRange(times.min, rules)) return null
     return withMaxTimestamp(batch, settings, nowMs, times.max)
   } catch (error) {
     const cannotLook = error instanceof TidelogError && (error.code === 'TOO_LARGE' || error.code === 'REFUSED')
@@ -184,10 +193,10 @@ function recordsOf({ bytes }: Batch): Rope {
 }
 
 function unfoldedMaxOf({ maxMessageBytes }: TopicSettings): number {
-  return Math.max(unfoldedBytesMax, maxMessageBytes)
+  return Math.max(decompressedBytesMax, maxMessageBytes)
 }
 
-async function unfold(batch: Batch, settings: TopicSettings, compute: Compute): Promise<Rope> {
+async function decompressRecords(batch: Batch, settings: TopicSettings, compute: Compute): Promise<Rope> {
   const codec = codecOfBatch(batch.header) ?? 'none'
   if (codec === 'none') return recordsOf(batch)
   return ropeOf(await compute.decompress(codec, recordsOf(batch), unfoldedMaxOf(settings)))
@@ -212,9 +221,9 @@ function judge(
   checkRecords(header, records, (index, timestampMs, hasKey) => {
     maxTimestamp = Math.max(maxTimestamp, timestampMs)
     if (compacts && !hasKey) note(index, 'A compacted topic takes no record without a key.')
-    else if (isTimed && timestampMs !== noTimestamp && !isTimely(timestampMs, rules)) {
+    else if (isTimed && timestampMs !== noTimestamp && !isTimestampInRange(timestampMs, rules)) {
       isMistimed = true
-      note(index, whyUntimely(timestampMs, rules))
+      note(index, timestampRangeError(timestampMs, rules))
     }
   })
   if (errors.length === 0) return { refusal: null, maxTimestamp }

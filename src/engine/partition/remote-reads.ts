@@ -9,14 +9,14 @@ import { isInJournal, type PartitionId, type Segment, segmentAt } from '../../ch
 import { isLost } from '../../cluster/chain-changes.ts'
 import type { Node } from '../../node/node.ts'
 import { otherReplicas } from '../api/segment-place.ts'
-import type { OtherCopies, ReadRequest } from '../api/storage.ts'
-import type { ArchivedOutcome, ArchivedReads } from '../tiering/tiered-reads.ts'
+import type { ReadRequest, RemoteReplicas } from '../api/storage.ts'
+import type { TieredReadOutcome, TieredReads } from '../tiering/tiered-reads.ts'
 
 export interface RemoteSources {
   readonly id: PartitionId
   readonly node: Node
-  readonly others: () => OtherCopies | null
-  readonly archived: ArchivedReads | null
+  readonly others: () => RemoteReplicas | null
+  readonly archived: TieredReads | null
 }
 
 /** Why a source returned no records. Only `unavailable` is transient. */
@@ -30,7 +30,7 @@ export async function readRemote(
   sources: RemoteSources,
   request: ReadRequest,
   own: Miss | 'no replica',
-): Promise<ArchivedOutcome> {
+): Promise<TieredReadOutcome> {
   const { id, node } = sources
   const segmentNow = () => segmentAt(node.metadata.partition(id) ?? { chain: [] }, request.from)
   const segment = segmentNow()
@@ -51,13 +51,13 @@ export async function readRemote(
   return failed(isCurrent ? 'CORRUPT_MESSAGE' : 'KAFKA_STORAGE_ERROR')
 }
 
-const failed = (error: ArchivedOutcome['error']): ArchivedOutcome => ({ error, records: emptyRope })
+const failed = (error: TieredReadOutcome['error']): TieredReadOutcome => ({ error, records: emptyRope })
 
 async function fromReplicas(
   { id, node, others }: RemoteSources,
   request: ReadRequest,
   segment: Segment,
-): Promise<ArchivedOutcome | Miss> {
+): Promise<TieredReadOutcome | Miss> {
   const holders = otherReplicas(node, segment)
   if (holders.length === 0) return 'absent'
   const misses: Miss[] = []
@@ -73,7 +73,7 @@ async function fromReplicas(
   return misses.includes('corrupt') ? 'corrupt' : 'absent'
 }
 
-async function fromStore({ archived }: RemoteSources, request: ReadRequest): Promise<ArchivedOutcome | Miss> {
+async function fromStore({ archived }: RemoteSources, request: ReadRequest): Promise<TieredReadOutcome | Miss> {
   if (archived?.covers(request.from) !== true) return 'absent'
   const read = await archived.read(request)
   if (read.error === 'NONE') return read

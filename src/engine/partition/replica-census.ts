@@ -8,7 +8,7 @@ import { type NodeStates, type Redundancy, redundancyOf, sealSettlesMs } from '.
 import type { Clock } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 
-export class ReplicaCensus {
+export class RedundancyCache {
   readonly #clock: Pick<Clock, 'nowMs'>
   readonly #node: () => Pick<Node, 'metadata' | 'peer'>
   #known = new WeakMap<Partition, Redundancy>()

@@ -7,25 +7,25 @@ import { hasChecksum } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { deletionTimeMs } from '../../io/clock.ts'
 import { type RetainedSegment, type RetentionRules, retainedFrom } from '../../log/retention.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import type { RetentionEvent } from '../api/events.ts'
 import { canWait } from '../api/faults.ts'
 import type { PartitionStore } from '../api/storage.ts'
 import type { PartitionRolls } from './rolls.ts'
-import type { SegmentTimes } from './segment-times.ts'
+import type { LegacySegmentTimestamps } from './segment-times.ts'
 import type { PartitionState } from './state.ts'
 
 export class PartitionRetention {
   readonly #state: PartitionState
-  readonly #times: SegmentTimes
+  readonly #times: LegacySegmentTimestamps
 
-  constructor(state: PartitionState, times: SegmentTimes) {
+  constructor(state: PartitionState, times: LegacySegmentTimestamps) {
     this.#state = state
     this.#times = times
   }
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
-  async check(open: SegmentCopy, rolls: PartitionRolls): Promise<Retained | null> {
+  async check(open: SegmentReplica, rolls: PartitionRolls): Promise<Retained | null> {
     const { settings, clock } = this.#state.parts
     const rules = retentionRules(settings())
     const now = deletionTimeMs(clock)

@@ -4,7 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { SealReason } from '../../chain/segment.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import type { Batch } from '../api/storage.ts'
 import type { PartitionState } from './state.ts'
 
@@ -48,7 +48,7 @@ export class PartitionRolls {
   }
 
   /** Whether the open segment is full for this batch. */
-  #isDueFor(open: SegmentCopy, batch: Batch): boolean {
+  #isDueFor(open: SegmentReplica, batch: Batch): boolean {
     if (open.isEmpty) return false
     const records = open.nextOffset - open.base
     return (
@@ -70,14 +70,14 @@ export class PartitionRolls {
     if (hasAllRecords || open.bytes >= segmentBytes) this.#roll(open, 'size')
   }
 
-  #isAged({ createdAtMs }: SegmentCopy): boolean {
+  #isAged({ createdAtMs }: SegmentReplica): boolean {
     const { segmentMs, segmentJitterMs } = this.#state.parts.settings()
     return (
       this.#state.parts.clock.nowMs() - createdAtMs >= segmentMs - Math.min(segmentJitterMs * this.#jitter, segmentMs)
     )
   }
 
-  #roll({ id }: SegmentCopy, reason: SealReason): void {
+  #roll({ id }: SegmentReplica, reason: SealReason): void {
     const now = this.#state.parts.clock.monotonicMs()
     if (this.#rolling?.segment === id && now - this.#rolling.askedMs < rollAgainMs) return
     this.#rolling = { segment: id, askedMs: now }
@@ -88,7 +88,7 @@ export class PartitionRolls {
    * Rolls a segment that is old enough. If retention has expired its records, returns a promise for the end of the
    * roll.
    */
-  rollIfOld(open: SegmentCopy, retentionMs: number, nowMs: number): Promise<void> | null {
+  rollIfOld(open: SegmentReplica, retentionMs: number, nowMs: number): Promise<void> | null {
     if (open.isEmpty || open.progress.suspect) return null
     const newestMs = open.maxTimestamp >= 0 ? open.maxTimestamp : this.appendedAtMs
     if (retentionMs >= 0 && nowMs - newestMs > retentionMs) return this.#rolled(open, 'age', rollAgainMs)
@@ -112,7 +112,7 @@ export class PartitionRolls {
   }
 
   /** Requests a roll. Resolves when the segment is sealed, when this node no longer writes it, or after `waitMs`. */
-  #rolled(open: SegmentCopy, reason: SealReason, waitMs: number): Promise<void> {
+  #rolled(open: SegmentReplica, reason: SealReason, waitMs: number): Promise<void> {
     const isOver = () => this.#state.isClosed || this.#state.last?.id !== open.id || !this.#state.isReady
     return new Promise(resolve => {
       const end = () => {

@@ -7,7 +7,7 @@ import { machineClock, startNode, type TestNode } from '../../broker/testing/eng
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import type { ProduceResult } from '../../chain/events.ts'
 import type { Compute } from '../../io/compute.ts'
-import { NewPayload } from '../../node/stored-copies.ts'
+import { ProducedBatchPayload } from '../../node/stored-copies.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
@@ -31,7 +31,7 @@ async function leave(disk: MemoryDisk, records: readonly RecordDraft[], options:
   const header = readBatchHeader(batch)
   const { topicId, index } = partitionOf(node)
   const { recordCount, crc, maxTimestamp, producerId, producerEpoch, baseSequence } = header
-  const payload = new NewPayload(header, ropeOf(batch))
+  const payload = new ProducedBatchPayload(header, ropeOf(batch))
   const facts = {
     records: recordCount,
     bytes: batch.length,

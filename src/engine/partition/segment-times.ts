@@ -7,11 +7,11 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { type Rope, sliceRope } from '../../base/rope.ts'
-import { type Compute, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import { batchesFrom } from '../../log/batch-lookup.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { endOf } from '../../log/read.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import { type BatchHeader, batchHeaderBytes, codecOfBatch, logAppendTimeBit } from '../../wire/record-batch.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'
 
@@ -25,18 +25,18 @@ interface Place {
 }
 
 /** The result of scanning a segment's records. */
-export interface Asked {
+export interface TimestampScan {
   readonly maxTimestamp: number
   /** The segment's end offset at the time of the scan. Later batches have reliable headers. */
   readonly end: Offset
   readonly places: readonly Place[]
 }
 
-export class SegmentTimes {
+export class LegacySegmentTimestamps {
   readonly #log: PartitionLog
   readonly #compute: Compute
-  readonly #asking = new Map<SegmentId, Promise<Asked>>()
-  readonly #asked = new Map<SegmentId, Asked>()
+  readonly #asking = new Map<SegmentId, Promise<TimestampScan>>()
+  readonly #asked = new Map<SegmentId, TimestampScan>()
   #isClosed = false
 
   constructor(log: PartitionLog, compute: Compute) {
@@ -53,13 +53,13 @@ export class SegmentTimes {
    * Scans the records if they may be newer than the segment states, and returns whether it did. The caller must pin the
    * segment with `holding`.
    */
-  async settle(segment: SegmentCopy): Promise<boolean> {
+  async settle(segment: SegmentReplica): Promise<boolean> {
     if (!(await this.#isDoubtful(segment))) return false
     await this.ask(segment)
     return true
   }
 
-  async #isDoubtful(segment: SegmentCopy): Promise<boolean> {
+  async #isDoubtful(segment: SegmentReplica): Promise<boolean> {
     if (this.#asked.has(segment.id)) return false
     // For a sealed segment, the seal file says whether its timestamps are reliable. If that file is lost, they count as
     // unreliable.
@@ -68,11 +68,11 @@ export class SegmentTimes {
   }
 
   /** The segment's maximum timestamp from the metadata, corrected by a scan if there was one. */
-  maxTimestampOf({ id, maxTimestamp }: Pick<SegmentCopy, 'id' | 'maxTimestamp'>): number {
+  maxTimestampOf({ id, maxTimestamp }: Pick<SegmentReplica, 'id' | 'maxTimestamp'>): number {
     return Math.max(this.#asked.get(id)?.maxTimestamp ?? -1, maxTimestamp)
   }
 
-  asked(segment: SegmentCopy): Asked | null {
+  asked(segment: SegmentReplica): TimestampScan | null {
     return this.#asked.get(segment.id) ?? null
   }
 
@@ -80,14 +80,14 @@ export class SegmentTimes {
    * When the next segment was opened, or the current time for the open segment. No record of the segment was written
    * later.
    */
-  sealedAtMs(segment: SegmentCopy): number {
+  sealedAtMs(segment: SegmentReplica): number {
     const next = segment.end === null ? null : this.#log.copyAt(segment.end)
     // If this node lacks the next segment, the time is unknown, so the current time is used.
     return next !== null && next.base === segment.end ? next.createdAtMs : this.#log.store.io.clock.nowMs()
   }
 
   /** Scans the whole segment. Concurrent callers share one scan. */
-  async ask(segment: SegmentCopy): Promise<Asked> {
+  async ask(segment: SegmentReplica): Promise<TimestampScan> {
     let asking = this.#asking.get(segment.id)
     if (asking === undefined) {
       asking = this.#ask(segment).finally(() => this.#asking.delete(segment.id))
@@ -98,7 +98,7 @@ export class SegmentTimes {
     return asked
   }
 
-  async #ask(segment: SegmentCopy): Promise<Asked> {
+  async #ask(segment: SegmentReplica): Promise<TimestampScan> {
     const places: Place[] = [{ offset: segment.base, maxTimestampBefore: -1 }]
     const sealedAtMs = this.sealedAtMs(segment)
     let maxTimestamp = -1
@@ -126,9 +126,9 @@ export class SegmentTimes {
     if (codec === 'none') return timesOfRecords(header, bytes, batchHeaderBytes)?.max ?? null
     try {
       const records = sliceRope(bytes, batchHeaderBytes, bytes.length)
-      return (await this.#compute.timesOf(codec, records, header, unfoldedBytesMax))?.max ?? null
+      return (await this.#compute.timesOf(codec, records, header, decompressedBytesMax))?.max ?? null
     } catch (error) {
-      if (neverUnfolds(error)) return null
+      if (isPermanentDecompressionError(error)) return null
       throw error
     }
   }

@@ -9,30 +9,30 @@ import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import type { Node } from '../../node/node.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
-import type { OtherCopies } from '../api/storage.ts'
-import type { Diskless } from '../diskless/diskless.ts'
-import type { ArchivedReads } from '../tiering/tiered-reads.ts'
-import type { Archive } from '../tiering/tiering.ts'
-import type { LookGate } from './decompression-limit.ts'
-import type { ReplicaCensus } from './replica-census.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
+import type { RemoteReplicas } from '../api/storage.ts'
+import type { DisklessService } from '../diskless/diskless.ts'
+import type { TieredReads } from '../tiering/tiered-reads.ts'
+import type { Tiering } from '../tiering/tiering.ts'
+import type { DecompressionLimit } from './decompression-limit.ts'
+import type { RedundancyCache } from './replica-census.ts'
 
-export interface PartitionParts {
+export interface PartitionDeps {
   readonly clock: Clock
   readonly compute: Compute
   /** The decompression limit, shared by all partitions of the node. */
-  readonly gate: LookGate
+  readonly gate: DecompressionLimit
   readonly node: Node
-  readonly copies: StoredCopies
-  readonly census: ReplicaCensus
+  readonly copies: LocalReplicas
+  readonly census: RedundancyCache
   /** Returns null if there are no other nodes. */
-  readonly others: () => OtherCopies | null
+  readonly others: () => RemoteReplicas | null
   readonly settings: () => TopicSettings
   /** Null without an object store. */
-  readonly archive: Archive | null
-  readonly diskless: Diskless | null
+  readonly archive: Tiering | null
+  readonly diskless: DisklessService | null
   /** Called on a disk failure or a broken invariant. The process must stop. */
   readonly fail: (error: unknown) => void
 }
@@ -41,17 +41,17 @@ const nobody = -1 as NodeId
 
 export class PartitionState {
   readonly id: PartitionId
-  readonly parts: PartitionParts
+  readonly parts: PartitionDeps
   readonly node: Node
-  readonly others: PartitionParts['others']
+  readonly others: PartitionDeps['others']
   readonly log: PartitionLog
   /** Null without an object store. */
-  readonly archived: ArchivedReads | null
+  readonly archived: TieredReads | null
   readonly traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0, fromZones: null as Map<string, number> | null }
   readonly #listeners = new Set<() => void>()
   #isClosed = false
 
-  constructor(id: PartitionId, parts: PartitionParts) {
+  constructor(id: PartitionId, parts: PartitionDeps) {
     this.id = id
     this.parts = parts
     this.node = parts.node
@@ -70,7 +70,7 @@ export class PartitionState {
   }
 
   /** This node's replica of the unsealed segment. */
-  get open(): SegmentCopy | null {
+  get open(): SegmentReplica | null {
     const id = this.last?.id
     return this.log.copies.findLast(segment => segment.id === id) ?? null
   }

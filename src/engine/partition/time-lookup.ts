@@ -8,11 +8,11 @@
  */
 import type { LeaderEpoch, Offset } from '../../base/ids.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
-import { type Compute, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import { batchesFrom, batchesSince } from '../../log/batch-lookup.ts'
 import { pointNearTime } from '../../log/near-time.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -24,24 +24,24 @@ import {
 import { walkRecords } from '../../wire/records.ts'
 import type { FoundRecord } from '../api/storage.ts'
 import { headerLagMsMax } from './record-validation.ts'
-import type { SegmentTimes } from './segment-times.ts'
+import type { LegacySegmentTimestamps } from './segment-times.ts'
 
 /** The context of a lookup in one partition. */
-export interface LookUp {
+export interface TimeLookup {
   readonly log: PartitionLog
   readonly compute: Compute
-  readonly times: SegmentTimes
+  readonly times: LegacySegmentTimestamps
   /** In offset order. */
-  readonly segments: readonly (SegmentCopy | SegmentElsewhere)[]
+  readonly segments: readonly (SegmentReplica | RemoteSegment)[]
   /** Returns the segments that now hold the records of a deleted replica. */
-  readonly inPlaceOf: (gone: SegmentCopy) => LookUp['segments']
+  readonly inPlaceOf: (gone: SegmentReplica) => TimeLookup['segments']
 }
 
 /** The dependencies for inspecting batches, whether local or remote. */
-type Reading = Pick<LookUp, 'log' | 'compute'>
+type Reading = Pick<TimeLookup, 'log' | 'compute'>
 
 /** A segment that is searched on other nodes or in the object store. */
-export interface SegmentElsewhere {
+export interface RemoteSegment {
   readonly base: Offset
   readonly end: Offset | null
   readonly maxTimestamp: number
@@ -56,22 +56,22 @@ export interface SegmentElsewhere {
  * base offset.
  */
 export function inOrder(
-  here: readonly SegmentCopy[],
-  elsewhere: readonly SegmentElsewhere[],
-): (SegmentCopy | SegmentElsewhere)[] {
+  here: readonly SegmentReplica[],
+  elsewhere: readonly RemoteSegment[],
+): (SegmentReplica | RemoteSegment)[] {
   const bases = new Set(elsewhere.map(({ base }) => base))
   return [...here.filter(({ base }) => !bases.has(base)), ...elsewhere].sort((a, b) => a.base - b.base)
 }
 
 /** Thrown if a replica was deleted before the lookup reached it. A new attempt finds where its records are now. */
-export class CopyGone extends Error {}
+export class ReplicaDeleted extends Error {}
 
 /**
  * Yields each segment as it is when the lookup reaches it. Local retention may delete one replica after another
  * meanwhile, and a lookup that restarted for each would never end.
  */
-function* segmentsNow({ log, segments, inPlaceOf }: LookUp, order: 'oldest first' | 'newest first') {
-  const sorted = (some: LookUp['segments']) => (order === 'oldest first' ? some : some.toReversed())
+function* segmentsNow({ log, segments, inPlaceOf }: TimeLookup, order: 'oldest first' | 'newest first') {
+  const sorted = (some: TimeLookup['segments']) => (order === 'oldest first' ? some : some.toReversed())
   for (const segment of sorted(segments)) {
     if ('find' in segment || !segment.isDropped) yield segment
     else if (!isBelowStart(log, segment)) yield* sorted(inPlaceOf(segment))
@@ -79,8 +79,8 @@ function* segmentsNow({ log, segments, inPlaceOf }: LookUp, order: 'oldest first
 }
 
 /** Runs `task` with the segment pinned, so that its files are not deleted. */
-function holding<T>(segment: SegmentCopy, task: () => Promise<T>): Promise<T> {
-  return segment.isDropped ? Promise.reject(new CopyGone()) : segment.holding(task)
+function holding<T>(segment: SegmentReplica, task: () => Promise<T>): Promise<T> {
+  return segment.isDropped ? Promise.reject(new ReplicaDeleted()) : segment.holding(task)
 }
 
 interface Batch {
@@ -92,7 +92,7 @@ interface Batch {
 }
 
 /** The first record at or after the log start, below the high watermark, whose timestamp is at least `timestampMs`. */
-export async function findByTime(lookUp: LookUp, timestampMs: number): Promise<FoundRecord | null> {
+export async function findByTime(lookUp: TimeLookup, timestampMs: number): Promise<FoundRecord | null> {
   const { log } = lookUp
   for (const segment of segmentsNow(lookUp, 'oldest first')) {
     if (isBelowStart(log, segment)) continue
@@ -109,9 +109,12 @@ export async function findByTime(lookUp: LookUp, timestampMs: number): Promise<F
  * Implements `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is unreliable, is
  * searched exactly.
  */
-export async function findNearTime(lookUp: LookUp, timestampMs: number): Promise<Pick<FoundRecord, 'offset'> | null> {
+export async function findNearTime(
+  lookUp: TimeLookup,
+  timestampMs: number,
+): Promise<Pick<FoundRecord, 'offset'> | null> {
   const { log, times } = lookUp
-  const inIndex = async (segment: SegmentCopy) => {
+  const inIndex = async (segment: SegmentReplica) => {
     if (!(await mayHold(lookUp, segment, timestampMs))) return null
     if (times.asked(segment) !== null) return findInSegment(lookUp, segment, timestampMs)
     if (segment.maxTimestamp < timestampMs) return null
@@ -131,7 +134,7 @@ export async function findNearTime(lookUp: LookUp, timestampMs: number): Promise
 
 /** Searches a remote segment, unless it certainly has no record at or after `atLeastMs`. */
 async function findElsewhere(
-  segment: SegmentElsewhere,
+  segment: RemoteSegment,
   timestampMs: number | null,
   atLeastMs: number,
 ): Promise<FoundRecord | null> {
@@ -158,7 +161,11 @@ export async function findAmong(
   return null
 }
 
-async function findInSegment(lookUp: LookUp, segment: SegmentCopy, timestampMs: number): Promise<FoundRecord | null> {
+async function findInSegment(
+  lookUp: TimeLookup,
+  segment: SegmentReplica,
+  timestampMs: number,
+): Promise<FoundRecord | null> {
   if (!(await mayHold(lookUp, segment, timestampMs))) return null
   for await (const batch of batchesThatMayHold(lookUp, segment, timestampMs)) {
     const found = await findInBatch(lookUp, batch, recordMs => recordMs >= timestampMs)
@@ -168,7 +175,7 @@ async function findInSegment(lookUp: LookUp, segment: SegmentCopy, timestampMs: 
 }
 
 /** The first of the records with the highest timestamp. */
-export async function findMaxTimestamp(lookUp: LookUp): Promise<FoundRecord | null> {
+export async function findMaxTimestamp(lookUp: TimeLookup): Promise<FoundRecord | null> {
   const { log } = lookUp
   let best: FoundRecord | null = null
   // Search newest first: the maximum is most likely there, and older segments can then be skipped.
@@ -184,7 +191,7 @@ export async function findMaxTimestamp(lookUp: LookUp): Promise<FoundRecord | nu
   return best
 }
 
-function isBelowStart({ logStartOffset }: PartitionLog, { end }: Pick<SegmentCopy, 'end'>): boolean {
+function isBelowStart({ logStartOffset }: PartitionLog, { end }: Pick<SegmentReplica, 'end'>): boolean {
   return end !== null && end <= logStartOffset
 }
 
@@ -192,7 +199,7 @@ function isBelowStart({ logStartOffset }: PartitionLog, { end }: Pick<SegmentCop
  * Whether a segment may hold a record at or after `timestampMs`. Scans the records if the stated timestamps are
  * unreliable.
  */
-async function mayHold({ times }: LookUp, segment: SegmentCopy, timestampMs: number): Promise<boolean> {
+async function mayHold({ times }: TimeLookup, segment: SegmentReplica, timestampMs: number): Promise<boolean> {
   const isStated = () => times.maxTimestampOf(segment) + headerLagMsMax >= timestampMs
   if (!isStated() && times.sealedAtMs(segment) < timestampMs) return false
   await times.settle(segment)
@@ -201,8 +208,8 @@ async function mayHold({ times }: LookUp, segment: SegmentCopy, timestampMs: num
 
 /** Yields the batches that may hold a record at or after `timestampMs`, in offset order. */
 async function* batchesThatMayHold(
-  { log, times }: LookUp,
-  segment: SegmentCopy,
+  { log, times }: TimeLookup,
+  segment: SegmentReplica,
   timestampMs: number,
 ): AsyncGenerator<Batch> {
   const asked = times.asked(segment)
@@ -224,14 +231,18 @@ async function* batchesThatMayHold(
  * If the log start offset is inside the segment, its highest timestamp may belong to a deleted record. All of its
  * batches are then searched.
  */
-async function maxOfSegment(lookUp: LookUp, segment: SegmentCopy, atLeastMs: number): Promise<FoundRecord | null> {
+async function maxOfSegment(
+  lookUp: TimeLookup,
+  segment: SegmentReplica,
+  atLeastMs: number,
+): Promise<FoundRecord | null> {
   if (!(await mayHold(lookUp, segment, atLeastMs))) return null
   const highest = lookUp.times.maxTimestampOf(segment)
   const found = await maxSince(lookUp, segment, highest)
   return found !== null && found.timestampMs >= highest ? found : maxSince(lookUp, segment, noTimestamp)
 }
 
-function maxSince(lookUp: LookUp, segment: SegmentCopy, timestampMs: number): Promise<FoundRecord | null> {
+function maxSince(lookUp: TimeLookup, segment: SegmentReplica, timestampMs: number): Promise<FoundRecord | null> {
   return maxAmong(lookUp, batchesThatMayHold(lookUp, segment, timestampMs))
 }
 
@@ -303,7 +314,7 @@ async function walkBatch(
     visit({ offset: Math.max(header.baseOffset, start) as Offset, timestampMs: header.maxTimestamp, leaderEpoch })
     return true
   }
-  const records = await unfold(compute, { header, bytes })
+  const records = await decompressRecords(compute, { header, bytes })
   if (records === null) return false
   try {
     walkRecords(header, records, (offset, timestampMs) => {
@@ -319,15 +330,15 @@ async function walkBatch(
 /**
  * Returns the decompressed records, or null if they can never be decompressed because they are too large or corrupt.
  */
-async function unfold(compute: Compute, { header, bytes }: Omit<Batch, 'isStated'>): Promise<Rope | null> {
+async function decompressRecords(compute: Compute, { header, bytes }: Omit<Batch, 'isStated'>): Promise<Rope | null> {
   if (bytes === null) return null
   const records = sliceRope(bytes, batchHeaderBytes, bytes.length)
   const codec = codecOfBatch(header)
   if (codec === null || codec === 'none') return codec === null ? null : records
   try {
-    return ropeOf(await compute.decompress(codec, records, unfoldedBytesMax))
+    return ropeOf(await compute.decompress(codec, records, decompressedBytesMax))
   } catch (error) {
-    if (neverUnfolds(error)) return null
+    if (isPermanentDecompressionError(error)) return null
     throw error
   }
 }

@@ -9,7 +9,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { asksForProducers, producerOf } from '../../chain/queries.ts'
 import { type Segment, segmentAt } from '../../chain/segment.ts'
 import { isLost as hasNoReplica } from '../../cluster/chain-changes.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
 import { buildMarker } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
@@ -157,12 +157,12 @@ export class PartitionTransactions {
   }
 
   /** Null for a replica that lacks the end of a sealed segment, because it does not know the transactions there. */
-  #wholeCopyOf(segment: Segment): SegmentCopy | null {
+  #wholeCopyOf(segment: Segment): SegmentReplica | null {
     const copy = this.#copyOf(segment)
     return copy !== null && !copy.isFlushed && copy.nextOffset < (segment.end ?? 0) ? null : copy
   }
 
-  #copyOf({ id }: Segment): SegmentCopy | null {
+  #copyOf({ id }: Segment): SegmentReplica | null {
     return this.#state.log.copies.findLast(copy => copy.id === id) ?? null
   }
 }

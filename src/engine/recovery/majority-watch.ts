@@ -2,7 +2,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
-import { isVoter, majorityOf, seatOf } from '../../raft/membership.ts'
+import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts'
 
 /** Longer than an election, and long enough for the running nodes to connect to each other. */
 export const settleMs = 5000
@@ -11,7 +11,7 @@ const repeatMs = 60_000
 
 type Watched = Pick<Node, 'leader' | 'raft' | 'peer' | 'connectedPeers'>
 
-export class MajorityWatch {
+export class QuorumLossDetector {
   /** Called every second while the node has waited too long, and once with null when the wait is over. */
   onWait: (advice: string | null) => void = () => {}
   readonly #clock: Clock
@@ -80,7 +80,7 @@ const statelessAdvice =
   'If no controller is elected, the cluster restarts from the object store when a majority of --peers runs'
 
 function adviceOf({ raft: { membership }, peer, connectedPeers }: Watched, isStateless: boolean): string | null {
-  if (seatOf(membership, peer) === null) {
+  if (membershipEntryOf(membership, peer) === null) {
     if (isStateless) return `this node has a new data directory and waits to be admitted. ${statelessAdvice}`
     return 'this node has a new data directory and can join only while there is a controller. If a majority of the disks is lost for good, run `tidelog cluster recover` against a node that still has its data'
   }

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Metadata } from '../../cluster/metadata.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from '../tiering/testing/tiering.ts'
+import { MemoryStore, startTiered, type TieredNode } from '../tiering/testing/tiering.ts'
 import { startsSlowly } from './metadata-at-start.ts'
 
 /** With segments enough for a long log of the metadata. */
-async function startLong(store: MemoryStore): Promise<ArchivedNode> {
-  const node = await startArchived(store)
+async function startLong(store: MemoryStore): Promise<TieredNode> {
+  const node = await startTiered(store)
   const { topicId, index } = node.partition
   for (let i = 0; i < 40; i++) {
     await node.write(`record ${i}`)
@@ -15,7 +15,7 @@ async function startLong(store: MemoryStore): Promise<ArchivedNode> {
   return node
 }
 
-const placeOf = ({ engine }: ArchivedNode) => engine.node.raft.snapshot?.index ?? 0
+const placeOf = ({ engine }: TieredNode) => engine.node.raft.snapshot?.index ?? 0
 
 describe('a clean stop of a node by itself', () => {
   it('leaves a snapshot of the metadata where the next start would go through a long log, and else none', async () => {
@@ -24,13 +24,13 @@ describe('a clean stop of a node by itself', () => {
     const { applied } = first.engine.node.raft
     await first.engine.close()
 
-    const second = await startArchived(store, first.disk)
+    const second = await startTiered(store, first.disk)
     const left = placeOf(second)
     assert.ok(left >= applied, `${left} of ${applied}`)
     assert.equal(second.partition.highWatermark, 40)
     await second.engine.close()
 
-    await using third = await startArchived(store, first.disk)
+    await using third = await startTiered(store, first.disk)
     assert.equal(placeOf(third), left)
   })
 
@@ -44,7 +44,7 @@ describe('a clean stop of a node by itself', () => {
     await first.engine.close()
 
     files.capacityBytes = Number.MAX_SAFE_INTEGER
-    await using second = await startArchived(store, first.disk)
+    await using second = await startTiered(store, first.disk)
     assert.ok(placeOf(second) < applied)
     assert.equal(second.partition.highWatermark, 40)
   })

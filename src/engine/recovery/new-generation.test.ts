@@ -6,12 +6,12 @@ import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { type Command, newestFeatureLevel } from '../../cluster/commands.ts'
 import { inLife, loadIdentity, type NodeIdentity, newIdentity, ofOlderState } from '../../cluster/identity.ts'
-import { lifeFrom } from '../../cluster/lives.ts'
+import { beginGenerationCommand } from '../../cluster/lives.ts'
 import { encodeMetadata } from '../../cluster/snapshot.ts'
 import { id, node, TestCluster } from '../../cluster/testing/cluster.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
-import { newLife, noteSegmentId } from './new-generation.ts'
+import { beginGenerationIfNeeded, noteSegmentId } from './new-generation.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
@@ -35,7 +35,7 @@ class Starting {
     start: Pick<NodeIdentity, 'newLife' | 'segmentIdBefore'> & { readonly mayHaveLost?: boolean },
   ): Promise<void> {
     const { metadata } = this.cluster
-    await newLife({
+    await beginGenerationIfNeeded({
       identity: { nodeId, ...start },
       mayHaveLost: start.mayHaveLost ?? false,
       report: () => {},
@@ -98,7 +98,7 @@ it('a node that is put back late looks at what was decided, however long nobody 
   const segmentIdBefore = metadata.nextSegmentId
   let asked = 0
   all.catchUp = async () => {
-    if (++asked === 3) all.cluster.apply(lifeFrom(metadata, 0, 0))
+    if (++asked === 3) all.cluster.apply(beginGenerationCommand(metadata, 0, 0))
     return asked === 3
   }
   const starting = all.start(node(3), { ...ofOlderState, segmentIdBefore })

@@ -5,17 +5,17 @@
  * A node with a corrupt journal does not. That would seal the segments whose newest records may be lost, and those must
  * accept no further records until an operator accepts the loss.
  */
-import { isPassing, TidelogError } from '../../base/errors.ts'
+import { isTransient, TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { goesOn, hasRun, type NodeIdentity, notStateless, sameEra, saveIdentity } from '../../cluster/identity.ts'
-import { hasBegunSince, lifeFrom, requestOfLife } from '../../cluster/lives.ts'
+import { beginGenerationCommand, generationRequestId, hasBegunSince } from '../../cluster/lives.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { done, type Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { LogEvent, LogStore } from '../../log/log-store.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import type { Node } from '../../node/node.ts'
 import { requestError } from '../../node/requests.ts'
 import type { RaftOptions } from '../../raft/events.ts'
@@ -23,7 +23,7 @@ import { untilDecided } from '../api/until-decided.ts'
 import { loadKnownNodes } from '../joining/known-nodes.ts'
 import { metadataAtStart } from './metadata-at-start.ts'
 
-export interface NewLifeParts {
+export interface NewGenerationDeps {
   readonly identity: Pick<NodeIdentity, 'nodeId' | 'newLife' | 'segmentIdBefore'>
   /** Whether Raft entries may have been lost with a corrupt part of the journal. */
   readonly mayHaveLost: boolean
@@ -84,9 +84,9 @@ export async function afterLostJournal(
  * loss, the broker continues like a restored backup.
  */
 export function afterLostSeal(
-  identity: NewLifeParts['identity'],
-  { metadata, copiesOf, acceptDataLoss }: LostSealParts,
-): NewLifeParts['identity'] | TidelogError {
+  identity: NewGenerationDeps['identity'],
+  { metadata, copiesOf, acceptDataLoss }: LostSealDeps,
+): NewGenerationDeps['identity'] | TidelogError {
   if (identity.newLife !== goesOn) return identity
   const lost = metadata.allPartitions().find(id => {
     const last = metadata.partition(id)?.chain.at(-1)
@@ -101,18 +101,18 @@ export function afterLostSeal(
   )
 }
 
-interface LostSealParts {
+interface LostSealDeps {
   readonly metadata: Metadata
-  readonly copiesOf: (partition: PartitionId) => readonly SegmentCopy[]
+  readonly copiesOf: (partition: PartitionId) => readonly SegmentReplica[]
   readonly acceptDataLoss: boolean
 }
 
 /** Begins a new generation or skips producer ids if necessary. Returns null if this start needs neither. */
-export function newLife(parts: NewLifeParts): Promise<void> | null {
+export function beginGenerationIfNeeded(parts: NewGenerationDeps): Promise<void> | null {
   return parts.identity.newLife === goesOn && !parts.mayHaveLost ? null : begin(parts)
 }
 
-async function begin(parts: NewLifeParts): Promise<void> {
+async function begin(parts: NewGenerationDeps): Promise<void> {
   const { identity, mayHaveLost, report, clock, propose, saveMetadata, noteBegun } = parts
   if (mayHaveLost) {
     report({ event: 'damage', what: 'the newest changes of topics and producer ids may be among what is lost' })
@@ -128,7 +128,7 @@ async function begin(parts: NewLifeParts): Promise<void> {
     await saveMetadata()
   } catch (error) {
     // The disk is full, so the next start saves the metadata.
-    if (isPassing(error)) return
+    if (isTransient(error)) return
     throw error
   }
   noteBegun()
@@ -138,7 +138,7 @@ async function begin(parts: NewLifeParts): Promise<void> {
  * Begins the new generation. Returns false if a node runs an earlier release; this node then serves anyway, and the
  * next start tries again.
  */
-async function isBegun({ identity, node, propose, clock }: NewLifeParts, era: number): Promise<boolean> {
+async function isBegun({ identity, node, propose, clock }: NewGenerationDeps, era: number): Promise<boolean> {
   const outcome = await untilDecided(clock, async () => {
     // Catch up first. A node is registered before it has the others' metadata, and its own may predate the generation
     // that it is about to begin.
@@ -148,8 +148,8 @@ async function isBegun({ identity, node, propose, clock }: NewLifeParts, era: nu
     // Every node restored from a backup wants to begin a new generation, but the first one has already done so, perhaps
     // hours ago.
     if (identity.newLife === sameEra && hasBegunSince(identity.segmentIdBefore, metadata)) return done()
-    const life = lifeFrom(metadata, Math.max(era, metadata.era), clock.nowMs())
-    return propose(life, requestOfLife(life, metadata))
+    const life = beginGenerationCommand(metadata, Math.max(era, metadata.era), clock.nowMs())
+    return propose(life, generationRequestId(life, metadata))
   })
   // STALE means that another node has already begun the generation.
   return outcome.ok || outcome.error === 'STALE'
@@ -158,7 +158,7 @@ async function isBegun({ identity, node, propose, clock }: NewLifeParts, era: nu
 /** More producer ids than any node gives out between two reads of its metadata. */
 const skippedIds = 1_000_000
 
-export interface SkippingParts {
+export interface SkippingDeps {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly propose: (command: Command) => Promise<Outcome>
@@ -169,6 +169,6 @@ export interface SkippingParts {
  * allocations. An id must never be given out twice, because the batches of two producers with one id would be mistaken
  * for each other's retries.
  */
-export async function skipProducerIds({ nodeId, clock, propose }: SkippingParts): Promise<void> {
+export async function skipProducerIds({ nodeId, clock, propose }: SkippingDeps): Promise<void> {
   await untilDecided(clock, () => propose({ do: 'allocateProducerIds', nodeId, count: skippedIds }))
 }

@@ -6,8 +6,8 @@ import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   archivedEnd,
   fenceQuorumOf,
+  isDiskless,
   isReplica,
-  isStored,
   type Partition,
   type PartitionId,
   partitionKey,
@@ -70,14 +70,14 @@ export function segmentsInDoubt(
 export function lacksFenceQuorum(partition: Partition, nodes: readonly Member[]): boolean {
   const open = unsealed(partition)
   // A diskless segment is sealed by the takeover of its journal instead.
-  if (open === null || isStored(open)) return false
+  if (open === null || isDiskless(open)) return false
   // With `tidelog.flush=relaxed`, a replica whose node crashed does not count, so a failover that has begun may wait
   // forever.
   if (open.state === 'sealing' && partition.config.flush === 'relaxed') return true
   return nodes.filter(node => isReplica(open, node)).length < fenceQuorumOf(open)
 }
 
-export class Planner {
+export class RecoveryPlanner {
   readonly #metadata: Metadata
   readonly #survivors: readonly Survey[]
   readonly #context: ReturnType<typeof contextOf>
@@ -114,7 +114,7 @@ export class Planner {
     const remnants: Remnant[] = []
     const losses: Loss[] = []
     for (const segment of partition.chain) {
-      if (segment.end === null ? !mustEnd || isStored(segment) : !isLost(segment, this.#context)) continue
+      if (segment.end === null ? !mustEnd || isDiskless(segment) : !isLost(segment, this.#context)) continue
       const remnant = this.#longestOf(segment)
       const from = Math.max(remnant.end, archivedEnd(segment))
       if (segment.end === null) {

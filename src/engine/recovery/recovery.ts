@@ -8,13 +8,13 @@ import type { RestoredSegment } from '../../chain/events.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
 import { type CommandOf, encodeCommand, repairs } from '../../cluster/commands.ts'
 import { randomId } from '../../cluster/identity.ts'
-import { lifeFrom } from '../../cluster/lives.ts'
+import { beginGenerationCommand } from '../../cluster/lives.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { Node } from '../../node/node.ts'
-import { isVoter, majorityOf, seatOf } from '../../raft/membership.ts'
+import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import {
@@ -27,11 +27,11 @@ import {
   surveyApi,
 } from '../api/recovery-requests.ts'
 import type { RecoveryService, Survivors } from '../api/services.ts'
-import { MajorityWatch, nodesText, settleMs } from './majority-watch.ts'
+import { nodesText, QuorumLossDetector, settleMs } from './majority-watch.ts'
 import { metadataAtStart } from './metadata-at-start.ts'
-import { type Loss, lacksFenceQuorum, newestLog, type PartitionPlan, Planner, segmentsInDoubt } from './plan.ts'
+import { type Loss, lacksFenceQuorum, newestLog, type PartitionPlan, RecoveryPlanner, segmentsInDoubt } from './plan.ts'
 
-export interface RecoveryParts {
+export interface DisasterRecoveryDeps {
   readonly clock: Clock
   readonly random: Random
   readonly node: () => Node
@@ -49,14 +49,14 @@ const pollMs = 20
 /** The maximum number of losses listed in a response. The rest are only counted. */
 const lossesMax = 50_000
 
-export class Recovery implements RecoveryService {
-  readonly watch: MajorityWatch
-  readonly #parts: RecoveryParts
+export class DisasterRecovery implements RecoveryService {
+  readonly watch: QuorumLossDetector
+  readonly #parts: DisasterRecoveryDeps
   #ofLog: { readonly end: string; readonly metadata: Metadata } | null = null
 
-  constructor(parts: RecoveryParts) {
+  constructor(parts: DisasterRecoveryDeps) {
     this.#parts = parts
-    this.watch = new MajorityWatch(parts.clock, parts.node, parts.warn, parts.isStateless)
+    this.watch = new QuorumLossDetector(parts.clock, parts.node, parts.warn, parts.isStateless)
   }
 
   /**
@@ -75,7 +75,7 @@ export class Recovery implements RecoveryService {
    */
   get canAuthorize(): boolean {
     const { raft, peer } = this.#parts.node()
-    return seatOf(raft.membership, peer) !== null
+    return membershipEntryOf(raft.membership, peer) !== null
   }
 
   survey({ segments, unknownFrom }: SurveyRequest): Survey {
@@ -146,7 +146,7 @@ export class Recovery implements RecoveryService {
       return refusalOf('a majority of the nodes is running, and elects a controller without help')
     }
     if (!isKnown(node.peer)) return refusalOf(`the newest metadata does not know the disk of node ${source}`)
-    const planner = new Planner(metadata, survivors)
+    const planner = new RecoveryPlanner(metadata, survivors)
     // With relaxed flushing, a surviving node may have lost unsynced records in a crash, and then cannot take part in
     // an ordinary failover.
     const mustEnd = (partition: Partition) => partition.config.flush === 'relaxed' || planner.isStuck(partition)
@@ -165,7 +165,7 @@ export class Recovery implements RecoveryService {
     const { clock, random, warn } = this.#parts
     const node = this.#parts.node()
     const nowMs = clock.nowMs()
-    const { skippedIds, leaderEpoch } = lifeFrom(metadata, metadata.era, nowMs)
+    const { skippedIds, leaderEpoch } = beginGenerationCommand(metadata, metadata.era, nowMs)
     const command: CommandOf<'recoverCluster'> = {
       do: 'recoverCluster',
       survivors: survivors.map(({ nodeId, diskId, incarnation }) => ({ nodeId, diskId, incarnation })),
@@ -226,7 +226,7 @@ export class Recovery implements RecoveryService {
     const silent = up.filter(one => !survivors.some(({ diskId }) => diskId === one.diskId))
     if (silent.length > 0) return refuseSilent(silent)
     const { metadata } = node
-    const planner = new Planner(metadata, survivors)
+    const planner = new RecoveryPlanner(metadata, survivors)
     const before = (id: PartitionId) => topic.partitions[id.index] as Partition
     const stuck = ids.filter(id => planner.isStuck(before(id)))
     if (stuck.length === 0) {

@@ -3,7 +3,13 @@
  * another node. It corrects the metadata about this node's replicas, and logs which records are missing.
  */
 import type { RestoredSegment } from '../../chain/events.ts'
-import { archivedEnd, isReplica, leaderEpochsOfLife, type PartitionId, partitionKey } from '../../chain/segment.ts'
+import {
+  archivedEnd,
+  isReplica,
+  leaderEpochsPerGeneration,
+  type PartitionId,
+  partitionKey,
+} from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
@@ -11,7 +17,7 @@ import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 import { untilDecided } from '../api/until-decided.ts'
 
-export interface RestoredNodeParts {
+export interface RestoredNodeDeps {
   readonly clock: Clock
   readonly node: () => Pick<Node, 'metadata' | 'peer'>
   /** All replicas that are currently on this disk. */
@@ -41,13 +47,13 @@ const proposalsMax = 64
 const namedMax = 50
 
 export class RestoredNode {
-  readonly #parts: RestoredNodeParts
+  readonly #parts: RestoredNodeDeps
   /** The partitions whose first offset in the new generation is not known yet. */
   #pending: readonly BackedUp[]
   #timer: Timer | null = null
 
   /** `own` is the metadata in this node's backup. */
-  constructor(parts: RestoredNodeParts, own: Metadata) {
+  constructor(parts: RestoredNodeDeps, own: Metadata) {
     this.#parts = parts
     const held = parts.replicas().filter(({ base, end }) => end > base)
     const byPartition = Map.groupBy(held, ({ partition }) => partitionKey(partition))
@@ -141,7 +147,7 @@ export class RestoredNode {
     this.#pending = this.#pending.filter(({ id, name, leaderEpoch, end }) => {
       const chain = metadata.partition(id)?.chain
       const isNew = (segment: { readonly leaderEpoch: number }) =>
-        segment.leaderEpoch - leaderEpoch >= leaderEpochsOfLife / 2
+        segment.leaderEpoch - leaderEpoch >= leaderEpochsPerGeneration / 2
       const last = chain?.at(-1)
       if (chain !== undefined && (last === undefined || !isNew(last))) return true
       const goesOnAt = chain?.find(isNew)?.base

@@ -8,7 +8,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
-import { archivedEnd, isArchived, isGivenUp, isStored, type Partition, type Segment } from '../../chain/segment.ts'
+import { archivedEnd, isArchived, isDiskless, isGivenUp, type Partition, type Segment } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
 import { type Command, rejoins } from '../../cluster/commands.ts'
 import { otherHolders } from '../../cluster/holdings.ts'
@@ -16,18 +16,18 @@ import type { Clock } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
 import { syncFile, syncFolder } from '../../log/whole-file.ts'
 import type { Node } from '../../node/node.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import { untilDecided } from '../api/until-decided.ts'
 import { lacksFenceQuorum } from './plan.ts'
 import { listOf } from './restored-node.ts'
 
-export interface TakeBackParts {
+export interface TakeBackDeps {
   readonly clock: Clock
   readonly disk: Disk
   readonly node: Node
-  readonly copies: Pick<StoredCopies, 'restored' | 'find'>
+  readonly copies: Pick<LocalReplicas, 'restored' | 'find'>
   /** The disk has every acknowledged record of the segments that this or an earlier incarnation wrote. */
   readonly wholeThrough: number
   readonly warn: (message: string) => void
@@ -37,7 +37,7 @@ export const leftOverFolder = 'left-over'
 const proposalsMax = 64
 const readBytes = 1 << 20
 
-export async function takeBack(parts: TakeBackParts): Promise<void> {
+export async function takeBack(parts: TakeBackDeps): Promise<void> {
   const { clock, node, copies, warn } = parts
   const [taken, saved]: [string[], string[]] = [[], []]
   const nameOf = ({ partition }: RestoredSegment) =>
@@ -73,11 +73,11 @@ export async function takeBack(parts: TakeBackParts): Promise<void> {
  * The command that offers a replica to the cluster, or null if the cluster does not need it. `for recovery` means that
  * an operator must decide where the segment ends, and `cluster recover --topic` will count this replica.
  */
-function offerOf({ node, wholeThrough }: TakeBackParts, copy: RestoredSegment): Command | 'for recovery' | null {
+function offerOf({ node, wholeThrough }: TakeBackDeps, copy: RestoredSegment): Command | 'for recovery' | null {
   const { metadata, peer: replica } = node
   const partition = metadata.partition(copy.partition)
   const segment = partition?.chain.find(({ id }) => id === copy.segment)
-  if (partition === null || segment === undefined || isStored(segment)) return null
+  if (partition === null || segment === undefined || isDiskless(segment)) return null
   const about = { topicId: copy.partition.topicId, partition: copy.partition.index, segment: segment.id, replica }
   const command = { do: 'takeBack', ...about, end: copy.end, bytes: copy.bytes ?? 0 } as const
   if (segment.end === null) {
@@ -93,7 +93,7 @@ function offerOf({ node, wholeThrough }: TakeBackParts, copy: RestoredSegment): 
   return isWhole && !isServed ? { do: 'addReplica', ...about } : null
 }
 
-async function raiseLevel({ clock, node }: TakeBackParts): Promise<void> {
+async function raiseLevel({ clock, node }: TakeBackDeps): Promise<void> {
   const raise = async () => (await raiseLevelPastDownNodes(node, rejoins)) ?? ({ ok: true, value: 0 } as const)
   const outcome = await untilDecided(clock, raise)
   if (outcome.ok) return
@@ -117,8 +117,8 @@ function firstLeftOver(partition: Partition | null, { segment: id, base, end }: 
 }
 
 /** Saves the records in the format of Kafka's segment files. */
-async function saveRecords({ disk, copies }: TakeBackParts, held: RestoredSegment, first: Offset, path: string) {
-  const { log, copy } = copies.find(held.segment) as NonNullable<ReturnType<StoredCopies['find']>>
+async function saveRecords({ disk, copies }: TakeBackDeps, held: RestoredSegment, first: Offset, path: string) {
+  const { log, copy } = copies.find(held.segment) as NonNullable<ReturnType<LocalReplicas['find']>>
   await disk.makeDirectory(leftOverFolder)
   await disk.remove(path)
   const file = await disk.open(path, 'create')

@@ -6,8 +6,8 @@
  *     its replicas have that state ──► forgetArchive
  *     only the store has it        ──► an object with that state and an empty batch replaces it
  */
-import { isArchived, isGivenUp, isStored, type Partition, type Segment } from '../../chain/segment.ts'
-import { completeCopies } from '../../cluster/chain-changes.ts'
+import { isArchived, isDiskless, isGivenUp, type Partition, type Segment } from '../../chain/segment.ts'
+import { completeReplicas } from '../../cluster/chain-changes.ts'
 import { diskless, untiering } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -31,7 +31,7 @@ export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Pa
   const { base, end, bytes } = segment
   if (end === null || end > logStartOffset || bytes <= batchHeaderBytes * Math.ceil((end - base) / batchOffsetsMax))
     return null
-  const isOnDisks = !isStored(segment) && completeCopies(segment, metadata) >= segment.ackQuorum
+  const isOnDisks = !isDiskless(segment) && completeReplicas(segment, metadata) >= segment.ackQuorum
   return isOnDisks || isArchived(segment) ? { segment, isOnDisks } : null
 }
 

@@ -6,7 +6,14 @@
  * whole. In a run that can, the new segments are merged once there are enough of them. So a record is usually rewritten
  * only once or twice.
  */
-import { isArchived, isGivenUp, isStored, type Partition, type SealReason, type Segment } from '../../chain/segment.ts'
+import {
+  isArchived,
+  isDiskless,
+  isGivenUp,
+  type Partition,
+  type SealReason,
+  type Segment,
+} from '../../chain/segment.ts'
 import { isShared } from '../../cluster/archived-segments.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 
@@ -42,18 +49,18 @@ export function mergeRulesOf(settings: TopicSettings): MergeRules {
 export function nextMerge({ chain, logStartOffset }: Partition, rules: MergeRules): readonly Segment[] | null {
   const newest = chain.findLastIndex(({ end }) => end !== null)
   const isAtRest = (one: Segment) =>
-    one.state === 'sealed' && isStored(one) && isArchived(one) && !isGivenUp(one) && (one.end ?? 0) > logStartOffset
+    one.state === 'sealed' && isDiskless(one) && isArchived(one) && !isGivenUp(one) && (one.end ?? 0) > logStartOffset
   for (let first = 0, end = 1; first <= newest; first = end++) {
     if (!isAtRest(chain[first]!)) continue
     // The newest sealed segment is not merged, because consumers read it from its cache copy.
-    const run = new Run(chain, first, rules)
+    const run = new MergeCandidate(chain, first, rules)
     while (end < newest && isAtRest(chain[end]!) && run.takes(end)) end++
     const segments = chain.slice(first, end)
     // Always rewrite segments with ranges in a journal's shared objects, because those objects stay until no segment
     // uses them.
     if (segments.some(({ archive }) => archive.some(isShared))) return segments
     const next = chain[end]
-    const mayGrow = next !== undefined && isStored(next) && run.takes(end)
+    const mayGrow = next !== undefined && isDiskless(next) && run.takes(end)
     if (!mayGrow && segments.length > 1) return segments
     const fresh = segments.slice(segments.findLastIndex(({ sealReason }) => sealReason === 'merge') + 1)
     if (fresh.length >= newSegmentsMax) return fresh
@@ -61,7 +68,7 @@ export function nextMerge({ chain, logStartOffset }: Partition, rules: MergeRule
   return null
 }
 
-class Run {
+class MergeCandidate {
   readonly #chain: readonly Segment[]
   readonly #first: Segment
   readonly #rules: MergeRules

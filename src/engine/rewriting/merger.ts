@@ -5,19 +5,19 @@
  */
 
 import { InvariantViolation } from '../../base/invariant.ts'
-import { sideBySide } from '../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../base/side-by-side.ts'
 import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { StepMeter } from '../../io/steps.ts'
-import { Unwanted } from '../../log/compaction/round.ts'
+import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { type ArchiveTask, decided, isAsBefore } from '../tiering/parts.ts'
+import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/parts.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
 import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
-import { Rewrite, type RewriteParts, rewriteStore } from './rewrite.ts'
+import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'
 import { StoreReads } from './store-reads.ts'
 
 /** Each merge has one request in flight and one object in memory. Merges share eight connections with uploads. */
@@ -30,9 +30,9 @@ interface Due {
   readonly partition: PartitionStore
 }
 
-export class Merger implements ArchiveTask {
+export class SegmentMerger implements TieringTask {
   readonly name = 'merging segments in the object store'
-  readonly #parts: RewriteParts
+  readonly #parts: SegmentRewriteDeps
   readonly #settingsOf: (topic: Topic) => TopicSettings
   /** Partition records in which no merge can become due under these settings, however much time passes. */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
@@ -43,7 +43,7 @@ export class Merger implements ArchiveTask {
    * `settingsOf` returns a topic's settings as configured. `Topic.settings` instead has the shortened `segment.ms` that
    * gets its segments uploaded soon.
    */
-  constructor(parts: RewriteParts, settingsOf: (topic: Topic) => TopicSettings) {
+  constructor(parts: SegmentRewriteDeps, settingsOf: (topic: Topic) => TopicSettings) {
     this.#parts = parts
     this.#settingsOf = settingsOf
   }
@@ -59,12 +59,12 @@ export class Merger implements ArchiveTask {
       }
     }
     this.#isStoreAway = false
-    await sideBySide(partitionsAtOnce, due, one => this.#mergeAll(one))
+    await forEachConcurrently(partitionsAtOnce, due, one => this.#mergeAll(one))
   }
 
   #runOf({ topic, partition }: Due): readonly Segment[] | Expired | null {
     const { node, clock, isOpen } = this.#parts
-    if (!knowsProducers(partition) || !isOpen() || !isAsBefore(this.#parts, topic)) return null
+    if (!knowsProducers(partition) || !isOpen() || !isTopicUnchanged(this.#parts, topic)) return null
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
     if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
@@ -82,7 +82,7 @@ export class Merger implements ArchiveTask {
         if (!(await ('segment' in run ? this.#erase(due, run) : this.#merge(due, run)))) return
       }
     } catch (error) {
-      if (error instanceof Unwanted) return
+      if (error instanceof SegmentDeleted) return
       if (isClosed(error) || error instanceof InvariantViolation || !(error instanceof Error)) throw error
       // Store outages are reported separately, and the next scan retries.
       if (isStoreError(error)) {
@@ -99,7 +99,7 @@ export class Merger implements ArchiveTask {
     if (!isOnDisks) return this.#merge(due, [segment], true)
     const version = this.#parts.node().metadata.partition(due.partition)?.version ?? -1
     const about = { topicId: due.topic.id, partition: due.partition.index, version, segment: segment.id }
-    return (await decided(this.#parts, { do: 'forgetArchive', ...about }))?.ok === true
+    return (await proposeOrNull(this.#parts, { do: 'forgetArchive', ...about }))?.ok === true
   }
 
   async #merge({ topic, partition }: Due, segments: readonly Segment[], isExpired = false): Promise<boolean> {
@@ -107,14 +107,14 @@ export class Merger implements ArchiveTask {
     const id: PartitionId = { topicId: topic.id, index: partition.index }
     const reads = new StoreReads(parts, rewriteStore(parts), id)
     const objectBytes = Math.min(parts.settings.objectBytes, mergedBytesMax)
-    const rewrite = new Rewrite(parts, { partition: id, segments, objectBytes, reads })
+    const rewrite = new SegmentRewrite(parts, { partition: id, segments, objectBytes, reads })
     try {
       for (const segment of segments) {
         const all = isExpired ? emptyBatchesOf(segment) : reads.batchesOf(segment.id)
         for await (const batches of all) await rewrite.add(batches)
       }
       const cleanedTo = isExpired ? (segments.at(-1)?.end ?? null) : null
-      return await rewrite.replace(cleanedTo, () => knowsProducers(partition) && isAsBefore(parts, topic))
+      return await rewrite.replace(cleanedTo, () => knowsProducers(partition) && isTopicUnchanged(parts, topic))
     } finally {
       await rewrite.end()
     }

@@ -9,21 +9,21 @@ import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import type { ArchivedRange, Partition, PartitionId, Segment } from '../../chain/segment.ts'
+import type { Partition, PartitionId, Segment, UploadedRange } from '../../chain/segment.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
 import { type ObjectName, partitionObjectKey, partitionRef } from '../../objects/keys.ts'
 import { type KnownAtEnd, PartitionObjectWriter, rangeOf } from '../../objects/object-format.ts'
-import type { Pace } from '../../objects/pace.ts'
-import { askAgain } from '../../objects/retry.ts'
+import type { ByteRateLimiter } from '../../objects/pace.ts'
+import { withRetries } from '../../objects/retry.ts'
 import { batchUnsummedBytes, readBatchHeader } from '../../wire/record-batch.ts'
-import { type ArchiveParts, decided } from '../tiering/parts.ts'
+import { proposeOrNull, type TieringDeps } from '../tiering/parts.ts'
 import type { StoreReads } from './store-reads.ts'
 
-export interface RewriteParts extends ArchiveParts {
+export interface SegmentRewriteDeps extends TieringDeps {
   /** Whether this cluster may write to the object store. */
   readonly isOpen: () => boolean
-  readonly pace: Pace
+  readonly pace: ByteRateLimiter
 }
 
 export type RewriteStore = Pick<ObjectStore, 'get' | 'put' | 'remove'>
@@ -38,10 +38,10 @@ const staleMs = 50
 /** `add` yields after this many batches, so that it blocks the event loop for only about a millisecond. */
 const batchesPerTurn = 2000
 
-export function rewriteStore({ storeFor, life }: ArchiveParts): RewriteStore {
+export function rewriteStore({ storeFor, life }: TieringDeps): RewriteStore {
   const store = storeFor('upload')
   const ask = <T>(request: () => Promise<T>) =>
-    askAgain(
+    withRetries(
       () => life.within(request),
       (waitMs, error) => (waitMs > retryMsMax ? Promise.reject(error) : life.sleep(waitMs)),
     )
@@ -60,12 +60,12 @@ export interface Run {
   readonly reads: StoreReads
 }
 
-export class Rewrite {
-  readonly #parts: RewriteParts
+export class SegmentRewrite {
+  readonly #parts: SegmentRewriteDeps
   readonly #store: RewriteStore
   readonly #run: Run
   readonly #old: readonly SegmentId[]
-  readonly #archive: ArchivedRange[] = []
+  readonly #archive: UploadedRange[] = []
   /** The keys of uploaded objects that no applied or pending command refers to. `end` deletes them. */
   #unnamed: string[] = []
   #name: ObjectName
@@ -74,7 +74,7 @@ export class Rewrite {
   #checksum = 0
   #maxTimestamp = -1
 
-  constructor(parts: RewriteParts, run: Run) {
+  constructor(parts: SegmentRewriteDeps, run: Run) {
     this.#parts = parts
     this.#store = rewriteStore(parts)
     this.#run = run
@@ -133,7 +133,7 @@ export class Rewrite {
       const { nodeId, diskId, incarnation } = node().peer
       const about = { topicId: id.topicId, partition: id.index, version: proposed, old, id: 0 as SegmentId }
       const proposer = { nodeId, diskId, incarnation }
-      const outcome = await decided(this.#parts, { do: 'rewriteSealed', ...about, proposer, ...made })
+      const outcome = await proposeOrNull(this.#parts, { do: 'rewriteSealed', ...about, proposer, ...made })
       if (outcome?.ok === true) return true
       if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
       if (node().metadata.nodes.get(nodeId)?.incarnation !== incarnation) return false

@@ -4,28 +4,28 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
 import {
-  type ArchivedRange,
   archivedBytes,
   isArchived,
-  isStored,
+  isDiskless,
   type PartitionId,
   type Segment,
+  type UploadedRange,
 } from '../../chain/segment.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
-import { Unwanted } from '../../log/compaction/round.ts'
+import { SegmentDeleted } from '../../log/compaction/round.ts'
 import type { ProducerState } from '../../log/producers.ts'
 import { isOfObject, loadParts } from '../../objects/directory.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
-import { archivedPart, isSoundBlock } from '../../objects/object-part.ts'
+import { isValidBlock, tieredPart } from '../../objects/object-part.ts'
 import { completePart, endTimesOf, piecesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
-import type { ArchiveParts } from '../tiering/parts.ts'
+import type { TieringDeps } from '../tiering/parts.ts'
 
-type Answer = Awaited<ReturnType<ObjectStore['get']>>
+type GetResult = Awaited<ReturnType<ObjectStore['get']>>
 
 /** The number of cached object directories. A takeover can leave a segment with about 65 ranges. */
 const directoriesMax = 128
@@ -33,32 +33,32 @@ const directoriesMax = 128
 const readsMax = 3
 
 export class StoreReads {
-  readonly #parts: Pick<ArchiveParts, 'clusterId' | 'node'>
+  readonly #parts: Pick<TieringDeps, 'clusterId' | 'node'>
   readonly #store: Pick<ObjectStore, 'get'>
   readonly #id: PartitionId
-  readonly #directories = new NewestMap<string, ObjectPart>(directoriesMax)
+  readonly #directories = new BoundedMap<string, ObjectPart>(directoriesMax)
   readonly #unsettled = new Set<SegmentId>()
   /**
    * The tail of the object whose directory was fetched last. For a small object that is the whole object, which saves a
    * request.
    */
-  #tail: (Answer & { readonly key: string }) | null = null
+  #tail: (GetResult & { readonly key: string }) | null = null
 
-  constructor(parts: Pick<ArchiveParts, 'clusterId' | 'node'>, store: Pick<ObjectStore, 'get'>, id: PartitionId) {
+  constructor(parts: Pick<TieringDeps, 'clusterId' | 'node'>, store: Pick<ObjectStore, 'get'>, id: PartitionId) {
     this.#parts = parts
     this.#store = store
     this.#id = id
   }
 
   /**
-   * Yields the segment's verified batches in order. Rejects with CORRUPT if any are lost, and with `Unwanted` if the
+   * Yields the segment's verified batches in order. Rejects with CORRUPT if any are lost, and with `SegmentDeleted` if the
    * segment no longer exists.
    */
   async *batchesOf(id: SegmentId): AsyncGenerator<Buffer> {
     const segment = this.#segment(id)
     if (archivedBytes(segment) !== segment.bytes) throw lacking(segment)
     for (const range of segment.archive) {
-      const part = archivedPart(this.#keyOf(range), await this.#again(range, () => this.#partOf(range)))
+      const part = tieredPart(this.#keyOf(range), await this.#again(range, () => this.#partOf(range)))
       if (part.hasHoles) throw lacking(segment)
       if (!part.timesSettled) this.#unsettled.add(id)
       for (const blocks of piecesOf(part.blocks)) {
@@ -67,7 +67,7 @@ export class StoreReads {
         yield await this.#again(range, async () => {
           const bytes = flattenRope((await this.#get(part.key, { from, length })).bytes)
           const isSound = blocks.every(block =>
-            isSoundBlock(bytes.subarray(block.position - from, block.position - from + block.length), part, block),
+            isValidBlock(bytes.subarray(block.position - from, block.position - from + block.length), part, block),
           )
           if (!isSound) throw new TidelogError('CORRUPT', `the object ${part.key} is corrupt behind byte ${from}`)
           return bytes
@@ -90,11 +90,11 @@ export class StoreReads {
     const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
     const archive = chain.slice(0, chain.indexOf(segment) + 1).flatMap(one => one.archive)
     const endedMs = endTimesOf(chain)
-    const partsOf = async (range: ArchivedRange) => {
+    const partsOf = async (range: UploadedRange) => {
       const part = await this.#again(range, () => this.#partOf(range))
       return [await completePart(this.#store, this.#keyOf(range), part, endedMs.get(range.end) ?? null)]
     }
-    const isComplete = isStored(segment) && segment.sealReason !== 'forced recovery'
+    const isComplete = isDiskless(segment) && segment.sealReason !== 'forced recovery'
     return producersAtEnd(archive.reverse(), segment.end as Offset, partsOf, isComplete)
   }
 
@@ -102,15 +102,15 @@ export class StoreReads {
     const chain = this.#parts.node().metadata.partition(this.#id)?.chain
     const segment = chain?.find(one => one.id === id)
     // Tiered storage may have been disabled for the topic meanwhile.
-    if (segment?.state !== 'sealed' || !isArchived(segment)) throw new Unwanted()
+    if (segment?.state !== 'sealed' || !isArchived(segment)) throw new SegmentDeleted()
     return segment
   }
 
-  #keyOf({ base, object }: ArchivedRange): string {
+  #keyOf({ base, object }: UploadedRange): string {
     return partitionObjectKey({ clusterId: this.#parts.clusterId, partition: this.#id, base, object })
   }
 
-  async #partOf(range: ArchivedRange): Promise<ObjectPart> {
+  async #partOf(range: UploadedRange): Promise<ObjectPart> {
     const key = this.#keyOf(range)
     const name = `${key}@${range.position}`
     const known = this.#directories.get(name)
@@ -122,7 +122,7 @@ export class StoreReads {
     return part
   }
 
-  async #get(key: string, range: ObjectRange): Promise<Answer> {
+  async #get(key: string, range: ObjectRange): Promise<GetResult> {
     const tail = this.#tail
     if ('from' in range && tail?.key === key) {
       const at = range.from - (tail.size - tail.bytes.length)
@@ -134,7 +134,7 @@ export class StoreReads {
     return answer
   }
 
-  async #again<T>({ object }: ArchivedRange, read: () => Promise<T>): Promise<T> {
+  async #again<T>({ object }: UploadedRange, read: () => Promise<T>): Promise<T> {
     for (let reads = 1; ; reads++) {
       try {
         return await read()
@@ -144,7 +144,7 @@ export class StoreReads {
         // An object that the metadata no longer refers to may be deleted at any time, which is not corruption.
         const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
         const isNamed = chain.some(one => one.state === 'sealed' && one.archive.some(range => range.object === object))
-        if (!isNamed) throw new Unwanted()
+        if (!isNamed) throw new SegmentDeleted()
         if (reads === readsMax) throw new TidelogError('CORRUPT', (error as Error).message, error)
       }
     }

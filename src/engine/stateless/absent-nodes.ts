@@ -9,7 +9,7 @@ import type { Node } from '../../node/node.ts'
 export const absentMs = 300_000
 const proposeMs = 5000
 
-export class AbsentNodes {
+export class AbsentNodeRemover {
   /** Since when each node has been down, as this controller has observed it. A new controller starts counting again. */
   #downSinceMs = new Map<NodeId, number>()
 

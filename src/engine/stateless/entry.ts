@@ -15,7 +15,7 @@ import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { HeartbeatWatch, keepBeating, lookMs } from '../../objects/heartbeat.ts'
-import { mustFence, rounds } from '../../objects/journal/only-new.ts'
+import { requireAtomicPuts, rounds } from '../../objects/journal/only-new.ts'
 import type { ClusterId } from '../../objects/keys.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import type { RestoreIo } from '../../objects/restore-io.ts'
@@ -35,7 +35,7 @@ import { findCluster, foundCluster, mustBeStateless, storedCluster } from './sto
  */
 export type Discard = 'outdated' | 'fenced' | 'older' | 'silent'
 
-export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
+export interface EntryDeps extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStateless'> {
   readonly store: ObjectStore
   /** The store without retries. Set when `store` has been wrapped with retries. */
   readonly racing?: ObjectStore
@@ -59,13 +59,13 @@ export interface EntryParts extends Omit<RestoreIo, 'nowMs' | 'store' | 'isState
 export type Entry = { readonly identity: NodeIdentity } | { readonly join: StoredCluster }
 
 /** `directStore` makes each request once, as the heartbeat needs. */
-type Parts = EntryParts & { readonly directStore: ObjectStore }
+type Deps = EntryDeps & { readonly directStore: ObjectStore }
 
 const roundMs = 200
 const storeRetryMsMax = 1000
 
 /** Rejects with the abort reason of `signal`, or with `CONFIG` for a problem that an operator must correct. */
-export async function enterStateless(given: EntryParts): Promise<Entry> {
+export async function enterStateless(given: EntryDeps): Promise<Entry> {
   const parts = withRetries(given)
   const { disk, store, neighbors, discard, named, info } = parts
   const identity = await statelessIdentity(disk)
@@ -75,7 +75,7 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
     if (isKept) neighbors?.describe({ era: statelessEra, phase: 'leaderless', isOverdue: false })
     const { era } = await storedCluster(store, clusterId)
     if (isKept && era <= statelessEra) {
-      await mustFence(parts, rounds.quick)
+      await requireAtomicPuts(parts, rounds.quick)
       return { identity }
     }
     info('emptying the data directory: the cluster continues from its object store')
@@ -85,7 +85,7 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
     throw new TidelogError('CONFIG', sentence)
   }
   await emptyDirectory(disk)
-  if (neighbors !== null) return new EmptyNode(parts, neighbors, identity).enter()
+  if (neighbors !== null) return new StatelessBootstrap(parts, neighbors, identity).enter()
   const clusterId = identity?.clusterId ?? (await findCluster(store, named, null))
   if (clusterId !== null && !parts.takesOver) await mustFallSilent(parts, clusterId)
   return { identity: await restart(parts, clusterId) }
@@ -95,7 +95,7 @@ export async function enterStateless(given: EntryParts): Promise<Entry> {
  * Waits until the cluster's heartbeat has stopped, and throws if the cluster is running. A standalone node cannot join
  * it, and if it kept waiting it would take over the store at that cluster's next pause.
  */
-async function mustFallSilent({ store, clock, signal, onWait }: Parts, clusterId: ClusterId): Promise<void> {
+async function mustFallSilent({ store, clock, signal, onWait }: Deps, clusterId: ClusterId): Promise<void> {
   let watch = new HeartbeatWatch(store, clock, await storedCluster(store, clusterId))
   for (; (await watch.look()) !== 'running'; await sleep(clock, lookMs)) {
     signal.throwIfAborted()
@@ -115,7 +115,7 @@ async function mustFallSilent({ store, clock, signal, onWait }: Parts, clusterId
 /** Creates the identity of a node that knows its id. A node with `--join` gets its id from the cluster instead. */
 export async function identityOf(
   entry: Entry,
-  { disk, random, nodeId }: Pick<EntryParts, 'disk' | 'random' | 'nodeId'>,
+  { disk, random, nodeId }: Pick<EntryDeps, 'disk' | 'random' | 'nodeId'>,
 ): Promise<NodeIdentity> {
   if ('identity' in entry) return entry.identity
   const { clusterId, era: statelessEra } = entry.join
@@ -127,7 +127,7 @@ export async function identityOf(
   })
 }
 
-function withRetries(parts: EntryParts): Parts {
+function withRetries(parts: EntryDeps): Deps {
   const { clock, signal } = parts
   let said = ''
   const onWait = (until: string) => {
@@ -145,8 +145,8 @@ function withRetries(parts: EntryParts): Parts {
   return { ...parts, store, racing, directStore: parts.store, onWait }
 }
 
-class EmptyNode {
-  readonly #parts: Parts
+class StatelessBootstrap {
+  readonly #parts: Deps
   readonly #neighbors: Neighbors
   /** The era of a directory that was older than the store; otherwise -1. */
   readonly #olderEra: number
@@ -159,7 +159,7 @@ class EmptyNode {
   #hasAskedStore = false
   #sinceMs: number
 
-  constructor(parts: Parts, neighbors: Neighbors, before: NodeIdentity | null) {
+  constructor(parts: Deps, neighbors: Neighbors, before: NodeIdentity | null) {
     this.#parts = parts
     this.#neighbors = neighbors
     this.#removed = new RemovedNodes(parts.store, parts.clock)
@@ -266,10 +266,10 @@ class EmptyNode {
 }
 
 /** Restarts the cluster from the store, or founds one if `stored` is null because the store is empty. */
-async function restart(parts: Parts, stored: ClusterId | null): Promise<NodeIdentity> {
+async function restart(parts: Deps, stored: ClusterId | null): Promise<NodeIdentity> {
   const { store, disk, random, clock, nodeId, info } = parts
   const clusterId = stored ?? randomId(random)
-  await mustFence(parts, stored === null ? rounds.thorough : rounds.quick)
+  await requireAtomicPuts(parts, stored === null ? rounds.thorough : rounds.quick)
   if (stored === null) await foundCluster(store, clusterId, nodeId)
   else await mustBeStateless(store, clusterId)
   let isWhole = true

@@ -6,9 +6,9 @@ import { Metadata } from '../../cluster/metadata.ts'
 import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
-import { type ClusterId, metadataCopyKey } from '../../objects/keys.ts'
+import { type ClusterId, metadataSnapshotKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
-import { encodeClusterCopy } from '../../objects/metadata-snapshot.ts'
+import { encodeClusterSnapshot } from '../../objects/metadata-snapshot.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { StoredCluster } from './decision.ts'
 
@@ -65,9 +65,9 @@ export async function foundCluster(store: ObjectStore, clusterId: ClusterId, nod
   metadata.isStateless = true
   const term = 0 as Term
   const snapshot = { index: 0 as LogIndex, term, membership: [], data: encodeMetadata(metadata), checksum: 0 }
-  const { body, crc32c } = encodeClusterCopy(clusterId, toFile(snapshot, { term, votedFor: null }), [])
+  const { body, crc32c } = encodeClusterSnapshot(clusterId, toFile(snapshot, { term, votedFor: null }), [])
   await store.put(
-    metadataCopyKey(clusterId, { era: 0, applied: 0, nodeId, incarnation: 0, number: 0 }),
+    metadataSnapshotKey(clusterId, { era: 0, applied: 0, nodeId, incarnation: 0, number: 0 }),
     body,
     crc32c,
     false,

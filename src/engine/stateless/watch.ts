@@ -13,12 +13,12 @@ import { HeartbeatWatch, keepBeating } from '../../objects/heartbeat.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { Engine } from '../engine.ts'
-import { AbsentNodes } from './absent-nodes.ts'
+import { AbsentNodeRemover } from './absent-nodes.ts'
 import { decide, overdueMs, type StoredCluster } from './decision.ts'
 import type { Discard } from './entry.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 
-export interface WatchParts {
+export interface WatchDeps {
   readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'archive'>
   readonly store: Pick<ObjectStore, 'list' | 'get' | 'put'>
   /** Null for a standalone node. */
@@ -37,9 +37,9 @@ const checkMs = 500
 const leaderlessListMs = 5000
 const leaderListMs = 60_000
 
-export class StatelessWatch {
-  readonly #parts: WatchParts
-  readonly #absent = new AbsentNodes()
+export class ObsoleteDirectoryWatch {
+  readonly #parts: WatchDeps
+  readonly #absent = new AbsentNodeRemover()
   readonly #removed: RemovedNodes
   readonly #unlisten: () => void
   readonly #beating: Timer
@@ -50,7 +50,7 @@ export class StatelessWatch {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: WatchParts) {
+  constructor(parts: WatchDeps) {
     this.#parts = parts
     this.#removed = new RemovedNodes(parts.store, parts.clock)
     this.#listedMs = parts.clock.monotonicMs()

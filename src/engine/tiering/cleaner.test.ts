@@ -6,14 +6,14 @@ import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { isArchived } from '../../chain/segment.ts'
 import { sleep } from '../../io/clock.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
-import { Cleaner } from './cleaner.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
-import { Uploader } from './uploader.ts'
+import { ObjectCleaner } from './cleaner.ts'
+import { MemoryStore, startTiered, type TieredNode } from './testing/tiering.ts'
+import { SegmentUploader } from './uploader.ts'
 
 const objectsIn = (store: MemoryStore) => [...store.objects.keys()].filter(key => parsePartitionKey(key) !== null)
 
 /** Sealed and uploaded, one record and one object each. */
-async function history(node: ArchivedNode, segments = 3): Promise<void> {
+async function history(node: TieredNode, segments = 3): Promise<void> {
   for (let i = 0; i < segments; i++) {
     await node.write(`${i}`)
     await node.engine.seal(node.partition.topicId, 0)
@@ -22,14 +22,14 @@ async function history(node: ArchivedNode, segments = 3): Promise<void> {
 }
 
 /** Nobody is told when the list changes. */
-async function whenClean(node: ArchivedNode): Promise<void> {
+async function whenClean(node: TieredNode): Promise<void> {
   while (node.engine.node.metadata.condemned.size > 0) await sleep(machineClock, 1)
 }
 
 describe('what is condemned', () => {
   it('is deleted when the log start has passed it, and nothing else is', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store, undefined, { topic: { 'file.delete.delay.ms': '0' } })
+    await using node = await startTiered(store, undefined, { topic: { 'file.delete.delay.ms': '0' } })
     await history(node)
     assert.equal(objectsIn(store).length, 3)
     await node.partition.deleteRecords(2 as Offset)
@@ -46,7 +46,7 @@ describe('what is condemned', () => {
 
   it('is all of a topic that is deleted, also what the metadata never came to know', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     await history(node, 2)
     const [key] = objectsIn(store) as [string]
     store.objects.set(key.replace(/\d+$/, '999'), Buffer.from('put, and not noted'))
@@ -58,7 +58,7 @@ describe('what is condemned', () => {
 
   it('stays as long as a copy of the metadata names it, or where the cluster was restored elsewhere, or is not deleted', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store, undefined, {
+    await using node = await startTiered(store, undefined, {
       set: { 'remote.log.manager.task.interval.ms': '3600000' },
     })
     const parts = node.engine.archive?.parts
@@ -69,13 +69,13 @@ describe('what is condemned', () => {
     }
     const log = parts.copies.logOf({ topicId: node.partition.topicId, index: 0 })
     while (log.flush.awaitsSeal) await sleep(machineClock, 1)
-    await new Uploader(parts, { isOpen: () => true }).look()
+    await new SegmentUploader(parts, { isOpen: () => true }).look()
     await node.partition.deleteRecords(2 as Offset)
     const { condemned } = node.engine.node.metadata
     await node.until(() => condemned.size === 2)
 
     const copies = { isOpen: true, hasAll: false, isOurs: false, lists: 0 }
-    const cleaner = new Cleaner(parts, {
+    const cleaner = new ObjectCleaner(parts, {
       get isOpen() {
         return copies.isOpen
       },
@@ -111,7 +111,7 @@ describe('what is condemned', () => {
     store.before = () => {
       throw new TidelogError('STORE_BUSY', 'away')
     }
-    const next = new Cleaner(parts, { isOpen: true, everyCopyHas: () => true, lookAgain: async () => true })
+    const next = new ObjectCleaner(parts, { isOpen: true, everyCopyHas: () => true, lookAgain: async () => true })
     await next.look()
     assert.equal(condemned.size, 1)
     store.before = () => {}
@@ -120,7 +120,7 @@ describe('what is condemned', () => {
   })
 
   it('is looked through once at a look, however much it is', async () => {
-    await using node = await startArchived(new MemoryStore(), undefined, {
+    await using node = await startTiered(new MemoryStore(), undefined, {
       set: { 'remote.log.manager.task.interval.ms': '3600000' },
     })
     const parts = node.engine.archive?.parts ?? assert.fail('there is an archive')
@@ -132,7 +132,7 @@ describe('what is condemned', () => {
       return parts.topics()
     }
     const copies = { isOpen: true, everyCopyHas: () => true, lookAgain: async () => true }
-    await new Cleaner({ ...parts, topics }, copies).look()
+    await new ObjectCleaner({ ...parts, topics }, copies).look()
     assert.deepEqual([metadata.condemned.size, lookUps], [0, 1])
   })
 })

@@ -12,9 +12,9 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
-import { isSeal, keyOfCondemned } from '../../objects/keys.ts'
-import type { MetadataCopies } from './metadata-snapshots.ts'
-import { type ArchiveParts, type ArchiveTask, decided } from './parts.ts'
+import { isSeal, spreadKey } from '../../objects/keys.ts'
+import type { MetadataSnapshots } from './metadata-snapshots.ts'
+import { proposeOrNull, type TieringDeps, type TieringTask } from './parts.ts'
 
 /** The maximum number of keys in one store request or one command. */
 const keysMax = 1000
@@ -30,15 +30,15 @@ interface Seen {
   attempts: number
 }
 
-export type DeletingCopies = Pick<MetadataCopies, 'isOpen' | 'everyCopyHas' | 'lookAgain'>
+export type CleanerSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'everyCopyHas' | 'lookAgain'>
 
-export class Cleaner implements ArchiveTask {
+export class ObjectCleaner implements TieringTask {
   readonly name = 'deleting in the object store'
-  readonly #parts: ArchiveParts
-  readonly #copies: DeletingCopies
+  readonly #parts: TieringDeps
+  readonly #copies: CleanerSnapshots
   readonly #seen = new Map<string, Seen>()
 
-  constructor(parts: ArchiveParts, copies: DeletingCopies) {
+  constructor(parts: TieringDeps, copies: CleanerSnapshots) {
     this.#parts = parts
     this.#copies = copies
   }
@@ -105,7 +105,7 @@ export class Cleaner implements ArchiveTask {
   async #remove(entries: readonly string[]): Promise<readonly string[] | null> {
     const { clusterId, storeFor } = this.#parts
     const store = storeFor('delete')
-    const keys = new Map(entries.map(entry => [keyOfCondemned(clusterId, entry), entry]))
+    const keys = new Map(entries.map(entry => [spreadKey(clusterId, entry), entry]))
     const objects = [...keys.keys()].filter(key => !key.endsWith('/'))
     try {
       const left = objects.length === 0 ? [] : await store.remove(objects)
@@ -143,12 +143,12 @@ export class Cleaner implements ArchiveTask {
     if (seen === undefined || ++seen.attempts !== attemptsMax) return
     this.#parts.report({
       event: 'archive problem',
-      what: `the object store does not delete ${keyOfCondemned(this.#parts.clusterId, key)}; it stays there`,
+      what: `the object store does not delete ${spreadKey(this.#parts.clusterId, key)}; it stays there`,
     })
   }
 
   async #forget(keys: readonly string[]): Promise<boolean> {
-    return (await decided(this.#parts, { do: 'forgetObjects', keys }))?.ok === true
+    return (await proposeOrNull(this.#parts, { do: 'forgetObjects', keys }))?.ok === true
   }
 }
 

@@ -10,7 +10,7 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
 import { MemoryStore } from './testing/tiering.ts'
-import { Uploader } from './uploader.ts'
+import { SegmentUploader } from './uploader.ts'
 
 const set = {
   'remote.log.manager.task.interval.ms': '20',
@@ -226,7 +226,7 @@ describe('the archive of a cluster', () => {
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
     const look = () => {
-      const uploader = new Uploader({ ...parts, report }, { isOpen: () => true })
+      const uploader = new SegmentUploader({ ...parts, report }, { isOpen: () => true })
       uploader.order(log.copies.map(({ id }) => id))
       return uploader.look()
     }

@@ -12,7 +12,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { Leaver } from './disablement.ts'
+import { TieringDisablement } from './disablement.ts'
 import { MemoryStore } from './testing/tiering.ts'
 
 const set = {
@@ -116,7 +116,7 @@ describe('a topic that leaves the object store', () => {
     const changed = { do: 'configureTopic', topicId: id, version, configs: [], replication } as const
     assert.ok((await engine.node.propose(changed)).ok)
     assert.equal(engine.topicById(id)?.settings.isTiered, false)
-    await new Leaver(engine.archive?.parts ?? assert.fail('there is an archive')).look()
+    await new TieringDisablement(engine.archive?.parts ?? assert.fail('there is an archive')).look()
     assert.ok(metadata.featureLevel < untiering)
     assert.equal(objects(), 2)
   })

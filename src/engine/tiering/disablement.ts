@@ -8,24 +8,24 @@
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
-import { hasChecksum, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { hasChecksum, isDiskless, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { untiering } from '../../cluster/commands.ts'
 import { StepMeter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../api/storage.ts'
-import { type ArchiveParts, type ArchiveTask, decided, isAsBefore } from './parts.ts'
+import { isTopicUnchanged, proposeOrNull, type TieringDeps, type TieringTask } from './parts.ts'
 import { holdersOf } from './upload-queue.ts'
 
-export class Leaver implements ArchiveTask {
+export class TieringDisablement implements TieringTask {
   readonly name = 'disabling tiered storage for topics'
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   /**
    * Segments that stay in the object store because the local replica is incomplete. They are checked again after a
    * restart.
    */
   readonly #kept = new Set<SegmentId>()
 
-  constructor(parts: ArchiveParts) {
+  constructor(parts: TieringDeps) {
     this.#parts = parts
   }
 
@@ -56,10 +56,10 @@ export class Leaver implements ArchiveTask {
         this.#parts.report({ event: 'archive problem', what })
         continue
       }
-      if (!isAsBefore(this.#parts, topic)) return
+      if (!isTopicUnchanged(this.#parts, topic)) return
       const version = this.#parts.node().metadata.partition(id)?.version ?? -1
       const about = { topicId: id.topicId, partition: id.index, version, segment: segment.id }
-      if ((await decided(this.#parts, { do: 'forgetArchive', ...about }))?.ok !== true) return
+      if ((await proposeOrNull(this.#parts, { do: 'forgetArchive', ...about }))?.ok !== true) return
     }
   }
 
@@ -75,7 +75,7 @@ export class Leaver implements ArchiveTask {
       segment =>
         segment.state === 'sealed' &&
         segment.archive.length > 0 &&
-        !isStored(segment) &&
+        !isDiskless(segment) &&
         (segment.complete ?? []).length >= segment.ackQuorum &&
         !this.#kept.has(segment.id) &&
         holdersOf(metadata, record, segment)[0] === nodeId &&

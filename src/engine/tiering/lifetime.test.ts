@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { Lifetime } from './lifetime.ts'
+import { ServiceLifetime } from './lifetime.ts'
 
 test('a recurring task counts as failing from an unexpected error until its next success', async () => {
-  const life = new Lifetime(new ManualClock())
+  const life = new ServiceLifetime(new ManualClock())
   await assert.rejects(life.watch('uploads', Promise.reject(new TidelogError('STORE_BUSY', 'slow down'))))
   assert.deepEqual(life.failures, [])
   await assert.rejects(life.watch('uploads', Promise.reject(new RangeError('no memory'))))

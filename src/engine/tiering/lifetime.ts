@@ -6,7 +6,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 
-export class Lifetime {
+export class ServiceLifetime {
   readonly #clock: Clock
   readonly #waiting = new Set<(error: TidelogError) => void>()
   readonly #failures = new Map<string, string>()

@@ -8,15 +8,15 @@ import { type ClockTrust, sleep } from '../../io/clock.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import type { MemoryDisk } from '../../sim/testing/disk.ts'
 import type { Topic } from '../api/storage.ts'
-import { Releaser } from './local-retention.ts'
-import { type ArchivedNode, type ArchivedNodeOptions, MemoryStore, startArchived } from './testing/tiering.ts'
-import { Uploader } from './uploader.ts'
+import { LocalRetention } from './local-retention.ts'
+import { MemoryStore, startTiered, type TieredNode, type TieredNodeOptions } from './testing/tiering.ts'
+import { SegmentUploader } from './uploader.ts'
 
 const released = (chain: readonly Segment[]) => chain.filter(isReleased).length
 const noSuspect = () => assert.fail('all objects are there')
 const segmentFiles = ({ files }: MemoryDisk) => files.walk('topics').filter(path => path.endsWith('.log'))
 
-async function writeSegments(node: ArchivedNode, segments: number): Promise<void> {
+async function writeSegments(node: TieredNode, segments: number): Promise<void> {
   for (let i = 0; i < segments; i++) {
     for (let j = 0; j < 3; j++) await node.write(`${i} ${j}`, 1000)
     await node.engine.seal(node.partition.topicId, 0)
@@ -24,9 +24,9 @@ async function writeSegments(node: ArchivedNode, segments: number): Promise<void
 }
 
 /** A node whose archive does nothing unless it is told to. */
-async function startQuiet(options: ArchivedNodeOptions, disk?: MemoryDisk) {
+async function startQuiet(options: TieredNodeOptions, disk?: MemoryDisk) {
   const set = { 'remote.log.manager.task.interval.ms': '3600000' }
-  const node = await startArchived(new MemoryStore(), disk, { ...options, set })
+  const node = await startTiered(new MemoryStore(), disk, { ...options, set })
   const parts = node.engine.archive?.parts
   assert.ok(parts)
   /** Their files are written in the background. */
@@ -39,10 +39,10 @@ async function startQuiet(options: ArchivedNodeOptions, disk?: MemoryDisk) {
     sealed,
     async upload() {
       await sealed()
-      await new Uploader(parts, { isOpen: () => true }).look()
+      await new SegmentUploader(parts, { isOpen: () => true }).look()
     },
     release: (isInCopy: boolean, trust: ClockTrust = 'full') =>
-      new Releaser(
+      new LocalRetention(
         { ...parts, clock: { ...parts.clock, trust: () => trust } },
         { saysArchived: () => isInCopy },
         noSuspect,
@@ -56,7 +56,7 @@ async function startQuiet(options: ArchivedNodeOptions, disk?: MemoryDisk) {
         isDone = true
         return outcome
       }
-      await new Releaser({ ...parts, propose }, { saysArchived: () => true }, noSuspect).look()
+      await new LocalRetention({ ...parts, propose }, { saysArchived: () => true }, noSuspect).look()
     },
   }
 }
@@ -65,7 +65,7 @@ describe('local retention', () => {
   const topic = { 'local.retention.ms': '0' }
 
   it('takes all but the newest sealed segment from the disk, and every record is still read', async () => {
-    const node = await startArchived(new MemoryStore(), undefined, { topic })
+    const node = await startTiered(new MemoryStore(), undefined, { topic })
     await writeSegments(node, 4)
     const before = await node.readAll()
     await node.until(chain => released(chain) === 3 && chain.slice(0, 4).every(isArchived))
@@ -106,7 +106,7 @@ describe('local retention', () => {
 
   it('keeps the files of a segment whose object has gone since it was put, until the store has it anew', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store, undefined, { set: { 'tidelog.store.scrub.days': '0' } })
+    await using node = await startTiered(store, undefined, { set: { 'tidelog.store.scrub.days': '0' } })
     await writeSegments(node, 4)
     const before = await node.readAll()
     await node.until(chain => chain.filter(isArchived).length === 4)
@@ -177,13 +177,13 @@ describe('local retention', () => {
 
   it('goes on after a kill before the files are gone', async () => {
     const store = new MemoryStore()
-    const first = await startArchived(store, undefined, { topic, set: { 'log.segment.delete.delay.ms': '3600000' } })
+    const first = await startTiered(store, undefined, { topic, set: { 'log.segment.delete.delay.ms': '3600000' } })
     await writeSegments(first, 4)
     const before = await first.readAll()
     await first.until(chain => released(chain) === 3 && chain.slice(0, 4).every(isArchived))
     const disk = first.kill()
     assert.equal(segmentFiles(disk).length, 4)
-    const node = await startArchived(store, disk, { topic })
+    const node = await startTiered(store, disk, { topic })
     assert.ok((await node.readAll()).equals(before))
     await node.engine.close()
     assert.equal(segmentFiles(disk).length, 1)

@@ -25,14 +25,20 @@ import { StepMeter } from '../../io/steps.ts'
 import { retainedFrom } from '../../log/retention.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { SegmentFacts, Topic } from '../api/storage.ts'
-import { directoryOf, type NamedObject } from './named-object.ts'
-import { type ArchiveParts, type ArchiveTask, decided, isAsBefore, type MetadataCopiesView } from './parts.ts'
+import { directoryOf, type ReferencedObject } from './named-object.ts'
+import {
+  isTopicUnchanged,
+  type MetadataSnapshotsView,
+  proposeOrNull,
+  type TieringDeps,
+  type TieringTask,
+} from './parts.ts'
 
-export class Releaser implements ArchiveTask {
+export class LocalRetention implements TieringTask {
   readonly name = 'local retention'
-  readonly #parts: ArchiveParts
-  readonly #copies: Pick<MetadataCopiesView, 'saysArchived'>
-  readonly #onSuspect: (named: NamedObject) => void
+  readonly #parts: TieringDeps
+  readonly #copies: Pick<MetadataSnapshotsView, 'saysArchived'>
+  readonly #onSuspect: (named: ReferencedObject) => void
   /** Partition records in which no segment can become due, however much time passes. */
   readonly #settled = new WeakSet<PartitionRecord>()
 
@@ -40,9 +46,9 @@ export class Releaser implements ArchiveTask {
    * `onSuspect` is called if an object seems to be missing or corrupt. The local files that could replace it are kept.
    */
   constructor(
-    parts: ArchiveParts,
-    copies: Pick<MetadataCopiesView, 'saysArchived'>,
-    onSuspect: (named: NamedObject) => void,
+    parts: TieringDeps,
+    copies: Pick<MetadataSnapshotsView, 'saysArchived'>,
+    onSuspect: (named: ReferencedObject) => void,
   ) {
     this.#parts = parts
     this.#copies = copies
@@ -92,9 +98,9 @@ export class Releaser implements ArchiveTask {
     for (const { id: segment, archive } of segments) {
       if (!(await this.#areThere({ topicId, index }, archive))) continue
       const version = node().metadata.partition({ topicId, index })?.version
-      if (version === undefined || !isAsBefore(this.#parts, topic)) return
+      if (version === undefined || !isTopicUnchanged(this.#parts, topic)) return
       const command = { do: 'releaseCopies', topicId, partition: index, version, segment } as const
-      if ((await decided(this.#parts, command))?.ok !== true) return
+      if ((await proposeOrNull(this.#parts, command))?.ok !== true) return
     }
   }
 

@@ -11,9 +11,9 @@ import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { TransactionMarker } from '../api/storage.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
+import { MemoryStore, startTiered, type TieredNode } from './testing/tiering.ts'
 
-type Step = (node: ArchivedNode) => Promise<void>
+type Step = (node: TieredNode) => Promise<void>
 
 interface Story {
   /** Each has a transaction open where the first lost segment begins: that of the first begins at offset 0, and so on. */
@@ -75,7 +75,7 @@ async function restored(
   stretches: readonly (readonly [from: number, to: number])[],
 ): Promise<Restored> {
   const store = new MemoryStore()
-  await using node = await startArchived(store)
+  await using node = await startTiered(store)
   const { engine } = node
   const id = { topicId: engine.topicByName('t')!.id, index: 0 }
   for (const producerId of producers) await records(producerId)(node)
@@ -105,7 +105,7 @@ async function restored(
   const warn = (text: string) => warnings.push(text)
   const outcomes = { note: () => {}, isCommitted: (one: EndedTransaction) => committed.includes(one.producerId) }
   await restoreDisk({ store, disk, random: new Prng(5), nowMs: 0, outcomes, warn }, clusterId, null)
-  await using heir = await startArchived(store, disk)
+  await using heir = await startTiered(store, disk)
   const { partition } = heir
   assert.equal(partition.highWatermark, end)
   assert.deepEqual(

@@ -24,7 +24,7 @@ import {
   readCommands,
 } from '../../objects/metadata-log.ts'
 
-export interface MetadataLogParts {
+export interface MetadataLogDeps {
   readonly store: ObjectStore
   readonly clusterId: ClusterId
   readonly node: () => Pick<Node, 'metadata' | 'isLeader' | 'stored'>
@@ -50,7 +50,7 @@ const logBytesMin = 64 << 10
 const waitingBytesMax = 64 << 20
 
 export class MetadataLog {
-  readonly #parts: MetadataLogParts
+  readonly #parts: MetadataLogDeps
   #tail: Tail | null = null
   /** Whether the snapshot that `#tail` follows is in the store. */
   #isOpen = false
@@ -59,7 +59,7 @@ export class MetadataLog {
   #storedTopics: ReadonlyMap<TopicId, Topic> | null = null
   #isWaitingForTopics = false
 
-  constructor(parts: MetadataLogParts) {
+  constructor(parts: MetadataLogDeps) {
     this.#parts = parts
   }
 

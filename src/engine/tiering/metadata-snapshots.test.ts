@@ -12,7 +12,7 @@ import { clusterId, MemoryStore, StoredCluster } from '../../objects/testing/sto
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { proposeAtLevel } from '../api/propose-at-level.ts'
-import { type CopiedNode, MetadataCopies } from './metadata-snapshots.ts'
+import { MetadataSnapshots, type SnapshotSourceNode } from './metadata-snapshots.ts'
 
 const url = './store'
 
@@ -20,7 +20,7 @@ const url = './store'
 class Life {
   readonly clock = new ManualClock()
   readonly problems: string[] = []
-  readonly copies: MetadataCopies
+  readonly copies: MetadataSnapshots
   readonly metadata: Metadata
   highWatermark = 0
   isLeader = true
@@ -44,9 +44,9 @@ class Life {
         raft,
         peer,
         stored: {},
-      } as never as CopiedNode
+      } as never as SnapshotSourceNode
     }
-    this.copies = new MetadataCopies({
+    this.copies = new MetadataSnapshots({
       store,
       storeUrl: url,
       clusterId,

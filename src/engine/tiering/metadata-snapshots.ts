@@ -21,7 +21,7 @@ import { isArchived, type PartitionId } from '../../chain/segment.ts'
 import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { disksLostInRecoveries } from '../../cluster/departures.ts'
-import { lifeFrom } from '../../cluster/lives.ts'
+import { beginGenerationCommand } from '../../cluster/lives.ts'
 import { type Metadata, rememberedOutcomesMax, type Topic as TopicRecord } from '../../cluster/metadata.ts'
 import {
   decodeMetadata,
@@ -32,47 +32,47 @@ import {
 } from '../../cluster/snapshot.ts'
 import type { Timer } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
-import { inTurns } from '../../io/steps.ts'
+import { runSteps } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
-import { metadataCopyKey } from '../../objects/keys.ts'
+import { metadataSnapshotKey } from '../../objects/keys.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import {
-  type ClusterCopy,
-  decodeClusterCopy,
-  encodeClusterCopy,
-  type ScrubPlace,
+  type ClusterSnapshot,
+  decodeClusterSnapshot,
+  encodeClusterSnapshot,
+  type ScrubPosition,
   type TopicWatermarks,
 } from '../../objects/metadata-snapshot.ts'
 import { claimEra } from '../../objects/restore/restoring.ts'
 import {
-  type CopyKey,
-  type Found,
+  type MetadataListing,
   newestEra,
   olderDirectory,
-  type Standing,
+  type SnapshotKey,
   type Stopped,
-  standingOf,
+  type StoreOwnership,
+  storeOwnershipOf,
 } from '../../objects/store-ownership.ts'
 import type { Topic } from '../api/storage.ts'
 import { MetadataLog } from './metadata-log.ts'
-import type { ArchiveParts, MetadataCopiesView } from './parts.ts'
+import type { MetadataSnapshotsView, TieringDeps } from './parts.ts'
 import { StoreWarnings } from './store-warnings.ts'
 
-export interface MetadataCopiesParts
-  extends Pick<ArchiveParts, 'clock' | 'clusterId' | 'settings' | 'propose' | 'topics' | 'nextName' | 'report'> {
+export interface MetadataSnapshotsDeps
+  extends Pick<TieringDeps, 'clock' | 'clusterId' | 'settings' | 'propose' | 'topics' | 'nextName' | 'report'> {
   readonly store: ObjectStore
   /** The store's URL without secrets, because it is recorded in the metadata. */
   readonly storeUrl: string
-  readonly node: () => CopiedNode
+  readonly node: () => SnapshotSourceNode
   /** Writes the metadata snapshot file in the data directory. */
   readonly saveMetadata: () => Promise<void>
-  readonly older: OlderDirectory
+  readonly older: StaleDirectory
   /** Called when the store has lost all its objects and the operator has accepted that loss. */
   readonly onEmptied: () => void
 }
 
 /** State for detecting a stale data directory, such as one restored from an older backup. */
-interface OlderDirectory {
+interface StaleDirectory {
   /** An earlier incarnation of this node found the directory to be stale. */
   readonly isKnown: boolean
   /** Persists that the directory is stale, for later incarnations. */
@@ -82,16 +82,16 @@ interface OlderDirectory {
 }
 
 /** The parts of the node from which snapshots are built. */
-export type CopiedNode = Pick<
+export type SnapshotSourceNode = Pick<
   Node,
   'isRegistered' | 'isLeader' | 'leader' | 'metadata' | 'raft' | 'peer' | 'stored' | 'catchUp'
 >
 
-interface StoredCopy {
+interface StoredSnapshot {
   readonly applied: number
   readonly topics: ReadonlyMap<TopicId, TopicRecord>
   readonly readable: number
-  readonly scrubbed: ScrubPlace | null
+  readonly scrubbed: ScrubPosition | null
 }
 
 const keptCopies = 3
@@ -108,12 +108,12 @@ const scrubbedMs = 86_400_000
 const retryMsMin = 100
 const retryMsMax = 30_000
 
-export class MetadataCopies implements MetadataCopiesView {
+export class MetadataSnapshots implements MetadataSnapshotsView {
   /** The scrubber's position in the store. The next incarnation or the next leader resumes from it. */
-  scrubbed: ScrubPlace | null = null
+  scrubbed: ScrubPosition | null = null
   /** True if this node, as Raft leader, found newer metadata of its own era in the store. */
   isOlder = false
-  readonly #parts: MetadataCopiesParts
+  readonly #parts: MetadataSnapshotsDeps
   readonly #warnings: StoreWarnings
   readonly #log: MetadataLog
   #turning: Promise<void> = Promise.resolve()
@@ -134,7 +134,7 @@ export class MetadataCopies implements MetadataCopiesView {
   /** How many disks the cluster had declared lost as of the latest `#turn`. */
   #lostDisks = 0
   /** The newest snapshot that was read back from the store. */
-  #stored: StoredCopy | null = null
+  #stored: StoredSnapshot | null = null
   #storedMs = 0
   /**
    * The lowest count of applied commands among the snapshots in the store; -1 while one of them is of an earlier era.
@@ -148,7 +148,7 @@ export class MetadataCopies implements MetadataCopiesView {
   #isAsked = false
   #readKey = ''
 
-  constructor(parts: MetadataCopiesParts) {
+  constructor(parts: MetadataSnapshotsDeps) {
     this.#parts = parts
     this.#warnings = new StoreWarnings(parts.report)
     this.#log = new MetadataLog(parts)
@@ -319,7 +319,7 @@ export class MetadataCopies implements MetadataCopiesView {
     const newest = found.copies.at(-1)
     if (!this.#isAsked || newest === undefined || newest.key === this.#readKey) return
     const { saved } = await readCopy(this.#parts, newest)
-    const topics = await inTurns(this.#parts.clock, decodeTopicsInSteps(saved.state))
+    const topics = await runSteps(this.#parts.clock, decodeTopicsInSteps(saved.state))
     this.#stored = { applied: newest.applied, topics, readable: 0, scrubbed: null }
     this.#readKey = newest.key
     this.#isAsked = false
@@ -361,7 +361,7 @@ export class MetadataCopies implements MetadataCopiesView {
     this.#stored = isCurrent || !this.#log.isUsed ? copy : null
     this.#storedMs = this.#parts.clock.monotonicMs()
     this.#isOpen = !this.#isOver
-    if (isCurrent) await this.#log.prune(found.copies.slice(-keptCopies)[0] as CopyKey)
+    if (isCurrent) await this.#log.prune(found.copies.slice(-keptCopies)[0] as SnapshotKey)
   }
 
   /**
@@ -379,7 +379,7 @@ export class MetadataCopies implements MetadataCopiesView {
 
   #isDue(): boolean {
     const { clock, node, topics } = this.#parts
-    const stored = this.#stored as StoredCopy
+    const stored = this.#stored as StoredSnapshot
     if (!this.#log.isUsed && stored.applied !== node().metadata.applied) return true
     const agoMs = this.#isEnding ? Number.POSITIVE_INFINITY : clock.monotonicMs() - this.#storedMs
     if (agoMs >= scrubbedMs && stored.scrubbed !== this.scrubbed) return true
@@ -408,7 +408,7 @@ export class MetadataCopies implements MetadataCopiesView {
     const { metadata } = node()
     const era = standing.kind === 'claimed' ? standing.era : metadata.era
     if (era !== metadata.era) {
-      await this.#propose(lifeFrom(metadata, era, this.#parts.clock.nowMs()))
+      await this.#propose(beginGenerationCommand(metadata, era, this.#parts.clock.nowMs()))
       // Save before uploading a snapshot of the new era. A starting node attributes an era that its metadata file does
       // not know to another cluster instance.
       await this.#parts.saveMetadata()
@@ -438,7 +438,7 @@ export class MetadataCopies implements MetadataCopiesView {
    * a node that kept running, the staleness only shows now. Takeover requires that no snapshot in the store is named
    * with this incarnation or a later one; otherwise the next start takes over.
    */
-  #mayAccept({ copies }: Found): boolean {
+  #mayAccept({ copies }: MetadataListing): boolean {
     const { node, older } = this.#parts
     const { nodeId, incarnation } = node().peer
     const isNamed = copies.some(copy => copy.nodeId === nodeId && copy.incarnation >= incarnation)
@@ -449,7 +449,7 @@ export class MetadataCopies implements MetadataCopiesView {
    * Whether an operator has accepted a loss since the newest snapshot was made. The store may have newer metadata, and
    * the lost nodes may return and write to it. Claiming a new era solves both problems.
    */
-  async #predatesRecovery(found: Found): Promise<boolean> {
+  async #predatesRecovery(found: MetadataListing): Promise<boolean> {
     const { metadata } = this.#parts.node()
     const [era, lost] = [metadata.era, disksLostInRecoveries(metadata)]
     const newest = found.copies.at(-1)
@@ -457,7 +457,7 @@ export class MetadataCopies implements MetadataCopiesView {
     return disksLostInRecoveries(metadataOf(await readCopy(this.#parts, newest))) < lost
   }
 
-  #acceptEmptied(): Standing {
+  #acceptEmptied(): StoreOwnership {
     const what =
       'the object store was emptied: records on disk are uploaded again, and records that were only in the store are lost'
     this.#parts.report({ event: 'archive problem', what })
@@ -465,7 +465,7 @@ export class MetadataCopies implements MetadataCopiesView {
     return { kind: 'sound' }
   }
 
-  async #claim(): Promise<Standing> {
+  async #claim(): Promise<StoreOwnership> {
     const { store, clusterId, node, report } = this.#parts
     const era = await claimEra(store, clusterId, { diskId: node().peer.diskId, isOurs: this.#isOurs })
     const what = 'took over the object store; other instances of this cluster are fenced'
@@ -473,7 +473,7 @@ export class MetadataCopies implements MetadataCopiesView {
     return { kind: 'claimed', era }
   }
 
-  async #put(): Promise<{ readonly key: string; readonly copy: StoredCopy }> {
+  async #put(): Promise<{ readonly key: string; readonly copy: StoredSnapshot }> {
     const { store, clusterId, node, topics, nextName } = this.#parts
     const { metadata, raft } = node()
     // Capture everything that goes into the snapshot before the first `await`.
@@ -484,9 +484,14 @@ export class MetadataCopies implements MetadataCopiesView {
     const { scrubbed } = this
     const copy = { applied: metadata.applied, topics: new Map(metadata.topics), readable: sumOf(readable), scrubbed }
     const { era, applied } = metadata
-    const data = await inTurns(this.#parts.clock, encodeMetadataInSteps(metadata))
-    const { body, crc32c } = encodeClusterCopy(clusterId, toFile({ ...snapshot, data }, hardState), readable, scrubbed)
-    const key = metadataCopyKey(clusterId, { era, applied, ...nextName() })
+    const data = await runSteps(this.#parts.clock, encodeMetadataInSteps(metadata))
+    const { body, crc32c } = encodeClusterSnapshot(
+      clusterId,
+      toFile({ ...snapshot, data }, hardState),
+      readable,
+      scrubbed,
+    )
+    const key = metadataSnapshotKey(clusterId, { era, applied, ...nextName() })
     this.#hasPut = true
     await store.put(key, body, crc32c, false)
     const { bytes, size } = await store.get(key, { from: 0, length: body.length })
@@ -498,7 +503,7 @@ export class MetadataCopies implements MetadataCopiesView {
   }
 
   /** Snapshots that could not be deleted still count: a restore may fall back to them. */
-  async #prune(copies: readonly CopyKey[]): Promise<void> {
+  async #prune(copies: readonly SnapshotKey[]): Promise<void> {
     const { store, node } = this.#parts
     const surplus = copies.slice(0, -keptCopies)
     const old = surplus.slice(0, removedMax).map(({ key }) => key)
@@ -524,11 +529,11 @@ export class MetadataCopies implements MetadataCopiesView {
     else this.#hasSurplus = false
   }
 
-  #list(): Promise<Found> {
+  #list(): Promise<MetadataListing> {
     return listMetadata(this.#parts.store, this.#parts.clusterId)
   }
 
-  #judge(found: Found): Standing {
+  #judge(found: MetadataListing): StoreOwnership {
     const standing = this.#standing(found)
     if (standing.kind === 'stopped') this.#end(standing)
     return standing
@@ -540,10 +545,10 @@ export class MetadataCopies implements MetadataCopiesView {
     if (hasCaughtUp(this.#parts.node())) this.#stop(standing)
   }
 
-  #standing(found: Found): Standing {
+  #standing(found: MetadataListing): StoreOwnership {
     const { node, older } = this.#parts
     const { metadata, peer } = node()
-    return standingOf(found, {
+    return storeOwnershipOf(found, {
       nodeId: peer.nodeId,
       incarnation: peer.incarnation,
       isOurs: this.#isOurs,
@@ -581,7 +586,7 @@ export class MetadataCopies implements MetadataCopiesView {
    * resumed from an older state and has since applied as many commands. The snapshot's last command reveals it, as long
    * as that command's outcome would still be remembered.
    */
-  async #isOfAnotherLife({ copies }: Found): Promise<boolean> {
+  async #isOfAnotherLife({ copies }: MetadataListing): Promise<boolean> {
     const { node } = this.#parts
     const newest = copies.at(-1)
     if (newest === undefined || newest.era !== node().metadata.era) return false
@@ -602,12 +607,15 @@ export class MetadataCopies implements MetadataCopiesView {
   }
 }
 
-async function readCopy({ store, clusterId }: MetadataCopiesParts, { key, size }: CopyKey): Promise<ClusterCopy> {
+async function readCopy(
+  { store, clusterId }: MetadataSnapshotsDeps,
+  { key, size }: SnapshotKey,
+): Promise<ClusterSnapshot> {
   const { bytes } = await store.get(key, { from: 0, length: size })
-  return decodeClusterCopy(bytes, key, clusterId)
+  return decodeClusterSnapshot(bytes, key, clusterId)
 }
 
-const metadataOf = ({ saved }: ClusterCopy): Metadata => decodeMetadata(saved.state)
+const metadataOf = ({ saved }: ClusterSnapshot): Metadata => decodeMetadata(saved.state)
 
 /** No other node could read what this node would upload to such a store. */
 const nothingOfCluster =
@@ -617,7 +625,7 @@ const nothingOfCluster =
 const removedMax = 1000
 
 /** Whether this node is the leader and has applied everything that was committed before its term. */
-function hasCaughtUp({ isLeader, raft }: CopiedNode): boolean {
+function hasCaughtUp({ isLeader, raft }: SnapshotSourceNode): boolean {
   const { applied, snapshot, term } = raft
   const termApplied = snapshot?.index === applied ? snapshot.term : raft.termOf(applied)
   return isLeader && termApplied === term

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { MissingObjects } from './missing-objects.ts'
-import type { ArchiveParts } from './parts.ts'
+import type { TieringDeps } from './parts.ts'
 
 test('a controller that learned after its start that the cluster is stateless checks as soon as health asks', async () => {
   const metadata = { isStateless: false, restoredFrom: 0, topics: new Map(), allPartitions: () => [] }
@@ -10,7 +10,7 @@ test('a controller that learned after its start that the cluster is stateless ch
     node: () => ({ metadata, isLeader: true }),
     life: { sleep: () => new Promise(() => {}) },
     storeFor: () => ({}),
-  } as unknown as ArchiveParts)
+  } as unknown as TieringDeps)
   await missing.look()
   metadata.isStateless = true
   assert.equal(missing.problems()[0]?.code, 'CATCHING_UP')

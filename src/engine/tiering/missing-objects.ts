@@ -10,24 +10,24 @@ import {
   missingAdvice,
   missingLines,
   missingRanges,
-  type NamedRange,
+  type ReferencedRange,
   rangeText,
 } from '../../objects/inventory.ts'
 import type { NodeProblem } from '../api/cluster-findings.ts'
-import type { ArchiveParts, ArchiveTask } from './parts.ts'
+import type { TieringDeps, TieringTask } from './parts.ts'
 
 const idleMs = 250
 const retryMs = 2000
 const againMs = 10_000
 
-export class MissingObjects implements ArchiveTask {
+export class MissingObjects implements TieringTask {
   readonly name = 'looking for missing objects'
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   /** Null until this node has run the check as the controller. */
-  #missing: readonly NamedRange[] | null = null
+  #missing: readonly ReferencedRange[] | null = null
   #watching: Promise<void> | null = null
 
-  constructor(parts: ArchiveParts) {
+  constructor(parts: TieringDeps) {
     this.#parts = parts
   }
 

@@ -1,21 +1,21 @@
 /** An object that a segment's metadata record references, and the check that the stored object matches that record. */
 
 import { TidelogError } from '../../base/errors.ts'
-import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
+import type { PartitionId, UploadedRange } from '../../chain/segment.ts'
 import { loadParts } from '../../objects/directory.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
-import type { ArchiveParts } from './parts.ts'
+import type { TieringDeps } from './parts.ts'
 
-export interface NamedObject {
+export interface ReferencedObject {
   readonly partition: PartitionId
-  readonly range: ArchivedRange
+  readonly range: UploadedRange
 }
 
 /** Reads the object's directory from the store, bypassing all caches. Usually takes one request. */
 export async function directoryOf(
-  { clusterId, storeFor }: Pick<ArchiveParts, 'clusterId' | 'storeFor'>,
-  { partition, range }: NamedObject,
+  { clusterId, storeFor }: Pick<TieringDeps, 'clusterId' | 'storeFor'>,
+  { partition, range }: ReferencedObject,
 ): Promise<{ readonly key: string; readonly part: ObjectPart }> {
   const { object, base, end } = range
   const key = partitionObjectKey({ clusterId, partition, base, object })

@@ -10,7 +10,7 @@
 import type { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { ArchivedRange, PartitionId, Segment } from '../../chain/segment.ts'
+import type { PartitionId, Segment, UploadedRange } from '../../chain/segment.ts'
 import { type ObjectName, partitionObjectKey, partitionRef } from '../../objects/keys.ts'
 import {
   isEndOf,
@@ -20,22 +20,22 @@ import {
   rangeOf,
   type WrittenObject,
 } from '../../objects/object-format.ts'
-import { Pace } from '../../objects/pace.ts'
-import { askAgain, waitMsMax } from '../../objects/retry.ts'
-import type { ArchiveParts } from './parts.ts'
-import { type KnownOfEnd, SegmentObject, type Stretch } from './segment-object.ts'
+import { ByteRateLimiter } from '../../objects/pace.ts'
+import { waitMsMax, withRetries } from '../../objects/retry.ts'
+import type { TieringDeps } from './parts.ts'
+import { type OffsetRange, type PreviousDirectoryState, SegmentObject } from './segment-object.ts'
 
 const readBacksMax = 3
 const readAgainMs = 1000
 
-export interface Wanted {
+export interface ObjectPutRequest {
   readonly partition: PartitionId
   readonly segment: Segment
   readonly from: Offset
   readonly to: Offset
   readonly name: ObjectName
   /** Producer and transaction state from the object that this one replaces. */
-  readonly before?: KnownOfEnd | null
+  readonly before?: PreviousDirectoryState | null
   /**
    * Called before each put with the object's directory. Throws if the object is not wanted, or no longer wanted.
    * `isUnanswered` is true if nodes that did not respond may have records that the object lacks.
@@ -46,26 +46,26 @@ export interface Wanted {
 export interface StoredObject {
   readonly key: string
   readonly part: ObjectPart
-  readonly range: ArchivedRange
+  readonly range: UploadedRange
   /** Offset ranges that no replica could supply. */
-  readonly lost: readonly Stretch[]
+  readonly lost: readonly OffsetRange[]
   /** True if the seal file lacks a transaction that the batches show. The object then follows the batches. */
   readonly isContradicted: boolean
   /** False if no read-back returned the bytes that were uploaded. */
   readonly isSound: boolean
 }
 
-export class ObjectPuts {
-  readonly #parts: ArchiveParts
+export class ObjectUploader {
+  readonly #parts: TieringDeps
   readonly #use: 'upload' | 'scrub'
   readonly #patience: RetryPolicy
-  readonly #pace: Pace
+  readonly #pace: ByteRateLimiter
 
-  constructor(parts: ArchiveParts, use: 'upload' | 'scrub') {
+  constructor(parts: TieringDeps, use: 'upload' | 'scrub') {
     this.#parts = parts
     this.#use = use
     this.#patience = new RetryPolicy(parts)
-    this.#pace = new Pace(
+    this.#pace = new ByteRateLimiter(
       parts.clock,
       waitMs => parts.life.sleep(waitMs),
       () => parts.settings.copyBytesPerSecond,
@@ -73,7 +73,7 @@ export class ObjectPuts {
   }
 
   /** Uploads one object that starts at `from` and ends at `to` or at the object size limit. */
-  async put(wanted: Wanted, pool: BufferPool): Promise<StoredObject> {
+  async put(wanted: ObjectPutRequest, pool: BufferPool): Promise<StoredObject> {
     const { partition, segment, from, to, name, before = null } = wanted
     const parts = this.#parts
     const { id, leaderEpoch } = segment
@@ -124,7 +124,7 @@ export class ObjectPuts {
   }
 }
 
-async function getOrNull(store: ReturnType<ArchiveParts['storeFor']>, key: string) {
+async function getOrNull(store: ReturnType<TieringDeps['storeFor']>, key: string) {
   try {
     return await store.get(key, { last: objectTailBytes })
   } catch (error) {
@@ -139,11 +139,11 @@ const tellAgainMs = 600_000
 
 /** For background work: a store that is unreachable, or denies access, delays the work and does not fail it. */
 class RetryPolicy {
-  readonly #parts: Pick<ArchiveParts, 'life' | 'clock' | 'random' | 'report'>
+  readonly #parts: Pick<TieringDeps, 'life' | 'clock' | 'random' | 'report'>
   /** When each error code was last reported. */
   readonly #toldMs = new Map<string, number>()
 
-  constructor(parts: Pick<ArchiveParts, 'life' | 'clock' | 'random' | 'report'>) {
+  constructor(parts: Pick<TieringDeps, 'life' | 'clock' | 'random' | 'report'>) {
     this.#parts = parts
   }
 
@@ -152,7 +152,7 @@ class RetryPolicy {
    * names the operation in log messages.
    */
   until<T>(what: string, ask: () => Promise<T>): Promise<T> {
-    return askAgain(ask, async (waitMs, error) => {
+    return withRetries(ask, async (waitMs, error) => {
       if (error.code === 'STORE_DENIED' || error.code === 'STORE_UNFIT' || waitMs === waitMsMax) this.#tell(what, error)
       await this.#parts.life.sleep(error.code === 'STORE_UNFIT' ? unfitWaitMs : this.#spread(waitMs))
     })

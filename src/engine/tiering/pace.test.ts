@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { Pace } from '../../objects/pace.ts'
+import { ByteRateLimiter } from '../../objects/pace.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { isClosed, Lifetime } from './lifetime.ts'
+import { isClosed, ServiceLifetime } from './lifetime.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
 it('whoever shares a pace has so many bytes a second together', async () => {
   const clock = new ManualClock()
-  const life = new Lifetime(clock)
-  const pace = new Pace(
+  const life = new ServiceLifetime(clock)
+  const pace = new ByteRateLimiter(
     clock,
     waitMs => life.sleep(waitMs),
     () => 1000,
@@ -41,9 +41,9 @@ it('whoever shares a pace has so many bytes a second together', async () => {
 
 it('a rate that is raised ends a wait that began under a lower one', async () => {
   const clock = new ManualClock()
-  const life = new Lifetime(clock)
+  const life = new ServiceLifetime(clock)
   let rate = 1
-  const pace = new Pace(
+  const pace = new ByteRateLimiter(
     clock,
     waitMs => life.sleep(waitMs),
     () => rate,
@@ -62,8 +62,8 @@ it('a rate that is raised ends a wait that began under a lower one', async () =>
 
 it('without a limit nobody waits', async () => {
   const clock = new ManualClock()
-  const life = new Lifetime(clock)
-  const pace = new Pace(
+  const life = new ServiceLifetime(clock)
+  const pace = new ByteRateLimiter(
     clock,
     waitMs => life.sleep(waitMs),
     () => Number.MAX_SAFE_INTEGER,

@@ -4,27 +4,27 @@ import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
-import type { ArchiveSettings } from '../../config/tiering-settings.ts'
+import type { TieringSettings } from '../../config/tiering-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import type { Node } from '../../node/node.ts'
-import type { StoredCopies } from '../../node/stored-copies.ts'
+import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { ClusterId, ObjectName } from '../../objects/keys.ts'
 import { isUndecided } from '../api/faults.ts'
-import type { OtherCopies, Topic } from '../api/storage.ts'
-import type { Lifetime } from './lifetime.ts'
+import type { RemoteReplicas, Topic } from '../api/storage.ts'
+import type { ServiceLifetime } from './lifetime.ts'
 import type { StoreUse } from './request-gate.ts'
 
 /** An event for the broker log. An `archive problem` needs action from the operator. */
-export interface ArchiveEvent {
+export interface TieringEvent {
   readonly event: 'archive' | 'archive problem'
   readonly what: string
 }
 
-export interface ArchiveParts {
+export interface TieringDeps {
   /**
    * Returns a view of the store that counts requests under the given purpose. Requests fail with `CLOSED` when tiered
    * storage shuts down.
@@ -32,33 +32,33 @@ export interface ArchiveParts {
   readonly storeFor: (use: StoreUse) => ObjectStore
   /** For journals: acknowledgements wait for these requests, so one that takes unusually long is sent again. */
   readonly urgentStore: ObjectStore
-  readonly life: Lifetime
+  readonly life: ServiceLifetime
   readonly clock: Clock
   readonly random: Random
-  readonly settings: ArchiveSettings
+  readonly settings: TieringSettings
   readonly clusterId: ClusterId
   readonly nodeId: NodeId
   readonly node: () => Node
   /** Proposes a metadata command, and first raises the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
-  readonly copies: StoredCopies
+  readonly copies: LocalReplicas
   readonly compute: Pick<Compute, 'fileSum'>
   readonly logs: LogStore
   readonly topics: () => readonly Topic[]
   /** Access to the replicas on other nodes. Returns null if there are no other nodes. */
-  readonly others: () => OtherCopies | null
+  readonly others: () => RemoteReplicas | null
   /** Returns an object name that was never used before. The node must be registered. */
   readonly nextName: () => ObjectName
   /** Returns a name for an object that replaces a corrupt one. */
   readonly nextMendingName: () => ObjectName
-  readonly report: (event: ArchiveEvent) => void
+  readonly report: (event: TieringEvent) => void
 }
 
 /**
  * Whether the topic still exists with the configs that it had when it was read. Code that acts on those configs checks
  * this before each step.
  */
-export function isAsBefore({ node }: Pick<ArchiveParts, 'node'>, { id, configs }: Topic): boolean {
+export function isTopicUnchanged({ node }: Pick<TieringDeps, 'node'>, { id, configs }: Topic): boolean {
   return node().metadata.topics.get(id)?.configs === configs
 }
 
@@ -66,7 +66,7 @@ export function isAsBefore({ node }: Pick<ArchiveParts, 'node'>, { id, configs }
  * Proposes a command and returns its outcome. Returns null if the outcome is unknown; a later read of the metadata
  * shows it.
  */
-export async function decided({ propose, life }: Pick<ArchiveParts, 'propose' | 'life'>, command: Command) {
+export async function proposeOrNull({ propose, life }: Pick<TieringDeps, 'propose' | 'life'>, command: Command) {
   try {
     return await life.within(() => propose(command))
   } catch (error) {
@@ -79,13 +79,13 @@ export async function decided({ propose, life }: Pick<ArchiveParts, 'propose' | 
  * A periodic background task. Only one `look` runs at a time. A failed run is reported, and the next run still takes
  * place.
  */
-export interface ArchiveTask {
+export interface TieringTask {
   readonly name: string
   look(): Promise<void>
 }
 
 /** A read-only view of the metadata snapshots in the store. */
-export interface MetadataCopiesView {
+export interface MetadataSnapshotsView {
   /** Whether this node may now upload, delete local replicas of uploaded segments, and delete objects. */
   readonly isOpen: boolean
   /** Whether the newest snapshot that was read back records the segment as fully uploaded. */

@@ -9,11 +9,11 @@ import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
+import { MemoryStore, startTiered, type TieredNode } from './testing/tiering.ts'
 
 const small = { set: { 'tidelog.store.object.bytes': '1048576' } }
 
-async function send({ partition }: ArchivedNode, producerId: number, baseSequence: number, bytes = 10) {
+async function send({ partition }: TieredNode, producerId: number, baseSequence: number, bytes = 10) {
   const record = { value: `${producerId}:${baseSequence}`.padEnd(bytes, '.'), timestampMs: Date.now() }
   const batch = buildBatch([record], { producerId, producerEpoch: 0, baseSequence })
   const outcome = await partition.append({ header: readBatchHeader(batch), bytes: ropeOf(batch) }, -1)
@@ -22,7 +22,7 @@ async function send({ partition }: ArchivedNode, producerId: number, baseSequenc
 
 /** Two segments, the second in several objects; their disk is lost, and another has what the store had. */
 async function restored(store: MemoryStore): Promise<MemoryDisk> {
-  await using node = await startArchived(store, new MemoryDisk(), small)
+  await using node = await startTiered(store, new MemoryDisk(), small)
   const { engine, partition } = node
   const topic = engine.topicByName('t')
   assert.ok(topic)
@@ -51,7 +51,7 @@ describe('idempotent producers, after their disk was lost', () => {
     const store = new MemoryStore()
     let disk = await restored(store)
     {
-      await using node = await startArchived(store, disk, small)
+      await using node = await startTiered(store, disk, small)
       assert.equal(node.partition.highWatermark, 9)
       assert.deepEqual(
         [await send(node, 7, 7, 300_000), await send(node, 7, 5, 300_000), await send(node, 8, 0)],
@@ -60,7 +60,7 @@ describe('idempotent producers, after their disk was lost', () => {
       disk = node.kill()
     }
     {
-      await using node = await startArchived(store, disk, small)
+      await using node = await startTiered(store, disk, small)
       assert.deepEqual([await send(node, 7, 7, 300_000), await send(node, 9, 0)], [8, 9])
       disk = node.kill()
     }
@@ -68,7 +68,7 @@ describe('idempotent producers, after their disk was lost', () => {
     store.before = request => {
       if (request === 'get') throw new TidelogError('STORE_BUSY', 'later')
     }
-    await using node = await startArchived(store, disk, small)
+    await using node = await startTiered(store, disk, small)
     assert.equal(await send(node, 7, 7, 300_000), 8)
     assert.equal(await send(node, 7, 9), 10)
     assert.equal(await send(node, 7, 11), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
@@ -83,13 +83,13 @@ describe('idempotent producers, after their disk was lost', () => {
     }
     {
       const told = Promise.withResolvers<void>()
-      await using node = await startArchived(store, disk, { ...small, onProblem: told.resolve })
+      await using node = await startTiered(store, disk, { ...small, onProblem: told.resolve })
       await told.promise
       assert.match(node.problems.join(), /t-0 takes no records until its producer state can be read.*: later/)
       assert.equal(node.partition.lastStableOffset, null)
       disk = node.disk
     }
-    await using node = await startArchived(store, disk.kill(), small)
+    await using node = await startTiered(store, disk.kill(), small)
     const retry = send(node, 7, 7, 300_000)
     assert.equal(node.partition.lastStableOffset, null)
     store.before = () => {}

@@ -5,9 +5,9 @@
  */
 import { crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
-import { keyOfCondemned } from '../../objects/keys.ts'
+import { spreadKey } from '../../objects/keys.ts'
 import type { RelayStore } from '../api/services.ts'
-import type { ArchiveParts, ArchiveTask } from './parts.ts'
+import type { TieringDeps, TieringTask } from './parts.ts'
 
 const ageMs = 60_000
 /**
@@ -16,9 +16,9 @@ const ageMs = 60_000
  */
 const idleLookMs = 3_600_000
 
-export class RelayObjects implements RelayStore, ArchiveTask {
+export class RelayObjects implements RelayStore, TieringTask {
   readonly name = 'the deletion of relay objects'
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   readonly #folder: string
   /** A random id of this process, because two clusters restored from the same state share incarnation numbers. */
   #process: string | null = null
@@ -26,9 +26,9 @@ export class RelayObjects implements RelayStore, ArchiveTask {
   #lookedMs = Number.NEGATIVE_INFINITY
   #mayHaveObjects = false
 
-  constructor(parts: ArchiveParts) {
+  constructor(parts: TieringDeps) {
     this.#parts = parts
-    this.#folder = keyOfCondemned(parts.clusterId, 'z/')
+    this.#folder = spreadKey(parts.clusterId, 'z/')
   }
 
   get limits(): RelayStore['limits'] {

@@ -8,24 +8,24 @@
 import { BufferPool } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { ArchivedRange } from '../../chain/segment.ts'
+import type { UploadedRange } from '../../chain/segment.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import { type ObjectPart, rangeOf } from '../../objects/object-format.ts'
 import { doubtOf } from '../../objects/object-part.ts'
-import type { NamedObject } from './named-object.ts'
-import type { ObjectPuts } from './object-puts.ts'
-import { type ArchiveParts, decided } from './parts.ts'
+import type { ReferencedObject } from './named-object.ts'
+import type { ObjectUploader } from './object-puts.ts'
+import { proposeOrNull, type TieringDeps } from './parts.ts'
 
 /**
  * Thrown when retention has already removed the object, or when the replacement has fewer records than the original.
  */
-class Unwanted extends Error {}
+class RepairAbandoned extends Error {}
 
 /** Returns whether the object was repaired. `before` is the old object's directory, if it is still readable. */
-export async function mend(
-  parts: ArchiveParts,
-  puts: ObjectPuts,
-  { partition, range }: NamedObject,
+export async function repairObject(
+  parts: TieringDeps,
+  puts: ObjectUploader,
+  { partition, range }: ReferencedObject,
   before: ObjectPart | null,
 ): Promise<boolean> {
   const record = () => parts.node().metadata.partition(partition)
@@ -33,7 +33,7 @@ export async function mend(
   const segment = find()
   if (segment === undefined || (segment.complete ?? []).length === 0) return false
   const check = (part: ObjectPart) => {
-    if (find() === undefined || !hasAllOf(range, before, part)) throw new Unwanted()
+    if (find() === undefined || !hasAllOf(range, before, part)) throw new RepairAbandoned()
   }
   const pool = new BufferPool(parts.settings.objectBytes, parts.logs.settings.wipesMemory)
   const known = before && {
@@ -42,7 +42,7 @@ export async function mend(
     timesSettled: before.timesSettled,
     transactions: isOfSegment(before) ? { aborted: before.aborted, open: before.open } : null,
   }
-  const added: ArchivedRange[] = []
+  const added: UploadedRange[] = []
   try {
     for (let from = range.base; from < range.end; from = added.at(-1)?.end as Offset) {
       const name = parts.nextMendingName()
@@ -51,7 +51,7 @@ export async function mend(
       added.push(stored.range)
     }
   } catch (error) {
-    const isHopeless = error instanceof Unwanted || (error instanceof TidelogError && error.code === 'CORRUPT')
+    const isHopeless = error instanceof RepairAbandoned || (error instanceof TidelogError && error.code === 'CORRUPT')
     if (isHopeless) return false
     throw error
   }
@@ -61,7 +61,7 @@ export async function mend(
   const { topicId, index } = partition
   const about = { topicId, partition: index, version: now.version, segment: segment.id }
   const mended = archive.flatMap(one => (one.object === range.object ? added : [one]))
-  return (await decided(parts, { do: 'setArchived', ...about, archive: mended }))?.ok === true
+  return (await proposeOrNull(parts, { do: 'setArchived', ...about, archive: mended }))?.ok === true
 }
 
 /**
@@ -74,7 +74,7 @@ const isOfSegment = (part: ObjectPart): boolean => part.ended === null && doubtO
  * Whether `part` has every record that the old object has in these offsets. If the old directory is unreadable, only
  * the old checksum can show that both have the same holes.
  */
-function hasAllOf(old: ArchivedRange, before: ObjectPart | null, part: ObjectPart): boolean {
+function hasAllOf(old: UploadedRange, before: ObjectPart | null, part: ObjectPart): boolean {
   if (before !== null)
     return part.holes.every(({ from, to }) => before.holes.some(one => one.from <= from && to <= one.to))
   const { base, end, length, crc } = rangeOf(old.object, part)

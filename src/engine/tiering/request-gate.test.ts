@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { isClosed, Lifetime } from './lifetime.ts'
-import { type BackgroundUse, RequestGate } from './request-gate.ts'
+import { isClosed, ServiceLifetime } from './lifetime.ts'
+import { type BackgroundUse, StoreRequestLimiter } from './request-gate.ts'
 
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
 it('eight requests of the background are under way, and the most urgent that waits comes next', async () => {
-  const life = new Lifetime(new ManualClock())
-  const gate = new RequestGate(life)
+  const life = new ServiceLifetime(new ManualClock())
+  const gate = new StoreRequestLimiter(life)
   const begun: BackgroundUse[] = []
   const ends: (() => void)[] = []
   const ask = (use: BackgroundUse) =>

@@ -4,7 +4,7 @@
  * metadata requests that decide whether the node may use the store at all. Reads for consumers have their own limit
  * (`objects/store-gets.ts`).
  */
-import type { Lifetime } from './lifetime.ts'
+import type { ServiceLifetime } from './lifetime.ts'
 
 const underWayMax = 8
 
@@ -12,13 +12,13 @@ const underWayMax = 8
 const urgency = ['metadata', 'upload', 'delete', 'scrub'] as const satisfies readonly StoreUse[]
 export type BackgroundUse = (typeof urgency)[number]
 
-export class RequestGate {
-  readonly #life: Pick<Lifetime, 'within'>
+export class StoreRequestLimiter {
+  readonly #life: Pick<ServiceLifetime, 'within'>
   /** These queues stay short, because there are few tasks and each sends one request at a time. */
   readonly #waiting = new Map(urgency.map(use => [use, [] as (() => void)[]]))
   #underWay = 0
 
-  constructor(life: Pick<Lifetime, 'within'>) {
+  constructor(life: Pick<ServiceLifetime, 'within'>) {
     this.#life = life
   }
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
-import { MemoryStore, startArchived } from './testing/tiering.ts'
+import { MemoryStore, startTiered } from './testing/tiering.ts'
 
 describe('what groups keep in records', () => {
   it('begins anew only where the store has it, and a copy of the metadata there says so', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     const { topicId, index } = node.partition
     await node.write('rewritten')
     // Nothing is uploaded before there is a first copy of the metadata; it knows nothing of this.
@@ -28,14 +28,14 @@ describe('what groups keep in records', () => {
   })
 
   it('does not wait without a store, and no longer than the node', async () => {
-    await using plain = await startArchived(null)
+    await using plain = await startTiered(null)
     const { topicId, index } = plain.partition
     assert.equal(await plain.engine.history.whenStored({ topicId, index }), true)
     const store = new MemoryStore()
     store.before = () => {
       throw new TidelogError('STORE_BUSY', 'later')
     }
-    const node = await startArchived(store)
+    const node = await startTiered(store)
     await node.write('kept')
     const stored = node.engine.history.whenStored({ topicId: node.partition.topicId, index })
     await node.engine.close()

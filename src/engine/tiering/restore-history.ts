@@ -10,11 +10,11 @@ import type { Node } from '../../node/node.ts'
 import { restoredEnd } from '../../objects/restore.ts'
 import type { History, Topic } from '../api/storage.ts'
 import { isClosed } from './lifetime.ts'
-import type { Archive } from './tiering.ts'
+import type { Tiering } from './tiering.ts'
 
-export interface HistoryParts {
+export interface HistoryDeps {
   readonly node: Node
-  readonly archive: Archive | null
+  readonly archive: Tiering | null
   seal(topicId: PartitionId['topicId'], index: number): Promise<void>
   topicById(id: PartitionId['topicId']): Topic | undefined
 }
@@ -25,7 +25,7 @@ const lookAgainMs = 1000
  * Reads the fields of `engine` only when a method is called, because the history is created with the engine, before the
  * node exists.
  */
-export function historyOf(engine: HistoryParts): History {
+export function historyOf(engine: HistoryDeps): History {
   return {
     restoredEnd: id => restoredEnd(engine.node.metadata, id),
     whenStored: async id => {
@@ -52,7 +52,7 @@ export function historyOf(engine: HistoryParts): History {
  * Whether the store has all sealed segments up to `end`. Also true if this cluster instance no longer owns the store,
  * because no restore will use what it writes.
  */
-function isStored({ metadata }: Node, { copies, problem }: Archive, id: PartitionId, end: Offset): boolean {
+function isStored({ metadata }: Node, { copies, problem }: Tiering, id: PartitionId, end: Offset): boolean {
   const chain = metadata.partition(id)?.chain ?? []
   const isWaiting = chain.some(
     one =>

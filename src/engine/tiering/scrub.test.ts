@@ -9,8 +9,8 @@ import { isArchived } from '../../chain/segment.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { Scrubber } from './scrub.ts'
-import { MemoryStore, startArchived } from './testing/tiering.ts'
+import { ObjectScrubber } from './scrub.ts'
+import { MemoryStore, startTiered } from './testing/tiering.ts'
 
 const dayMs = 86_400_000
 const open = { isOpen: true, lookAgain: async () => true }
@@ -18,7 +18,7 @@ const open = { isOpen: true, lookAgain: async () => true }
 describe('the scrubber', () => {
   it('reads everything once in its time, says what is damaged or gone, and mends it while a copy is left', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     for (let i = 0; i < 4; i++) {
       for (let j = 0; j < 3; j++) await node.write(`${i} ${j}`, 300_000)
       await node.engine.seal(node.partition.topicId, 0)
@@ -30,7 +30,7 @@ describe('the scrubber', () => {
     const clock = { ...machineClock, nowMs: () => nowMs }
     const settings = { ...archive.parts.settings, scrubMs: 4 * dayMs }
     const copies = { ...open, scrubbed: null }
-    const scrubber = new Scrubber({ ...archive.parts, clock, settings }, copies)
+    const scrubber = new ObjectScrubber({ ...archive.parts, clock, settings }, copies)
     const day = async () => {
       await scrubber.look()
       nowMs += dayMs
@@ -71,7 +71,7 @@ describe('the scrubber', () => {
       const store = new MemoryStore()
       const options = { set: { 'tidelog.store.object.bytes': String(1 << 20) } }
       const isObject = (key: string) => parsePartitionKey(key) !== null
-      const first = await startArchived(store, undefined, options)
+      const first = await startTiered(store, undefined, options)
       // So that the disk still counts when its file is lost: the store does not have all of the segment.
       store.before = (request, key) => {
         if (request === 'put' && isObject(key) && [...store.objects.keys()].some(isObject))
@@ -91,10 +91,10 @@ describe('the scrubber', () => {
       bytes[placeIn(bytes)]! ^= 1
       store.objects.set(key, bytes)
 
-      await using node = await startArchived(store, disk, options)
+      await using node = await startTiered(store, disk, options)
       const { parts } = node.engine.archive ?? assert.fail('there is an archive')
       const settings = { ...parts.settings, scrubMs: 1 }
-      const scrubber = new Scrubber({ ...parts, settings }, { ...open, scrubbed: { next: 0, atMs: 1 } })
+      const scrubber = new ObjectScrubber({ ...parts, settings }, { ...open, scrubbed: { next: 0, atMs: 1 } })
       await scrubber.look()
       assert.match(node.problems.join(), /no replica is left to repair them from/)
       assert.deepEqual(node.chain()[0]?.archive[0], before)
@@ -103,7 +103,7 @@ describe('the scrubber', () => {
 
   it('checks as many at a look as are due since the one before, and says when that takes longer than it may', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     for (let i = 0; i < 12; i++) {
       await node.write(`${i}`)
       await node.engine.seal(node.partition.topicId, 0)
@@ -124,7 +124,7 @@ describe('the scrubber', () => {
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
     const copies = { ...open, scrubbed: { next: 10, atMs: nowMs } }
-    const scrubber = new Scrubber({ ...parts, clock, settings, report }, copies)
+    const scrubber = new ObjectScrubber({ ...parts, clock, settings, report }, copies)
     for (let look = 0; look < 4; look++) {
       nowMs += 30_000
       await scrubber.look()
@@ -145,7 +145,7 @@ describe('the scrubber', () => {
 
   it('goes on in the next life where the one before it was', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     for (let i = 0; i < 4; i++) {
       await node.write(`${i}`)
       await node.engine.seal(node.partition.topicId, 0)
@@ -161,7 +161,7 @@ describe('the scrubber', () => {
     for (let day = 1; day <= 4; day++) {
       // A life for each day.
       const clock = { ...machineClock, nowMs: () => day * dayMs }
-      const scrubber = new Scrubber({ ...parts, clock, settings }, copies)
+      const scrubber = new ObjectScrubber({ ...parts, clock, settings }, copies)
       await scrubber.look()
       await scrubber.look()
       assert.equal(scrubber.checked, 1)
@@ -200,7 +200,7 @@ describe('the scrubber', () => {
     const settings = { ...parts.settings, scrubMs: 1 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const scrubber = new Scrubber({ ...parts, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
+    const scrubber = new ObjectScrubber({ ...parts, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
     await scrubber.look()
     assert.deepEqual(told, [
       'offsets 0 to 0 of t-0 were corrupt in the object store; they were repaired from a replica',

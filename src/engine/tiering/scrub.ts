@@ -8,16 +8,16 @@
 
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
-import type { ArchivedRange } from '../../chain/segment.ts'
+import type { UploadedRange } from '../../chain/segment.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
-import { type ArchivedPart, archivedPart, isSoundBlock, type PlacedBlock } from '../../objects/object-part.ts'
-import type { MetadataCopies } from './metadata-snapshots.ts'
-import { directoryOf, type NamedObject } from './named-object.ts'
-import { ObjectPuts } from './object-puts.ts'
-import type { ArchiveParts, ArchiveTask } from './parts.ts'
-import { mend } from './repair.ts'
+import { isValidBlock, type PlacedBlock, type TieredPart, tieredPart } from '../../objects/object-part.ts'
+import type { MetadataSnapshots } from './metadata-snapshots.ts'
+import { directoryOf, type ReferencedObject } from './named-object.ts'
+import { ObjectUploader } from './object-puts.ts'
+import type { TieringDeps, TieringTask } from './parts.ts'
+import { repairObject } from './repair.ts'
 
 /** An object that seems corrupt is read a second time before it is reported. */
 const readsMax = 2
@@ -27,33 +27,33 @@ const readsMax = 2
  */
 const lookMsMax = 600_000
 
-interface Damaged {
+interface CorruptRange {
   readonly from: Offset
   readonly to: Offset
 }
 
-export type ScrubbedCopies = Pick<MetadataCopies, 'isOpen' | 'scrubbed' | 'lookAgain'>
+export type ScrubberSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'scrubbed' | 'lookAgain'>
 
-export class Scrubber implements ArchiveTask {
+export class ObjectScrubber implements TieringTask {
   readonly name = 'verifying the object store'
-  readonly #parts: ArchiveParts
-  readonly #copies: ScrubbedCopies
+  readonly #parts: TieringDeps
+  readonly #copies: ScrubberSnapshots
   checked = 0
-  readonly #puts: ObjectPuts
+  readonly #puts: ObjectUploader
   /** The directory of the object being checked, or null if it could not be read. */
   #directory: ObjectPart | null = null
   #isLate = false
   /** Keyed by object, so the map never holds more entries than the metadata has objects. */
-  readonly #suspects = new Map<string, NamedObject>()
+  readonly #suspects = new Map<string, ReferencedObject>()
 
-  constructor(parts: ArchiveParts, copies: ScrubbedCopies) {
+  constructor(parts: TieringDeps, copies: ScrubberSnapshots) {
     this.#parts = parts
     this.#copies = copies
-    this.#puts = new ObjectPuts(parts, 'scrub')
+    this.#puts = new ObjectUploader(parts, 'scrub')
   }
 
   /** Queues an object for the next `look`, which checks it if this node is the Raft leader. */
-  suspect(named: NamedObject): void {
+  suspect(named: ReferencedObject): void {
     this.#suspects.set(named.range.object, named)
   }
 
@@ -128,15 +128,15 @@ export class Scrubber implements ArchiveTask {
   }
 
   /** Returns `count` objects, starting at index `place` and wrapping around after the last one. */
-  #from(place: number, count: number): NamedObject[] {
-    const found: NamedObject[] = []
+  #from(place: number, count: number): ReferencedObject[] {
+    const found: ReferencedObject[] = []
     for (const from of count > 0 ? [place, 0] : []) {
       let before = 0
       for (const { id: topicId, partitions } of this.#parts.node().metadata.topics.values()) {
         for (const [index, { chain }] of partitions.entries()) {
           for (const { archive } of chain) {
             for (let i = Math.max(from - before, 0); i < archive.length; i++) {
-              found.push({ partition: { topicId, index }, range: archive[i] as ArchivedRange })
+              found.push({ partition: { topicId, index }, range: archive[i] as UploadedRange })
               if (found.length === count) return found
             }
             before += archive.length
@@ -151,8 +151,8 @@ export class Scrubber implements ArchiveTask {
    * Verifies one object and repairs it if needed. Returns false if the store did not respond or no longer belongs to
    * this cluster.
    */
-  async #check(named: NamedObject): Promise<boolean> {
-    let damaged: readonly Damaged[] = []
+  async #check(named: ReferencedObject): Promise<boolean> {
+    let damaged: readonly CorruptRange[] = []
     this.#directory = null
     for (let reads = 0; reads < readsMax; reads++) {
       try {
@@ -172,9 +172,9 @@ export class Scrubber implements ArchiveTask {
     return true
   }
 
-  async #isMended({ partition, range }: NamedObject): Promise<boolean> {
+  async #isMended({ partition, range }: ReferencedObject): Promise<boolean> {
     try {
-      return await mend(this.#parts, this.#puts, { partition, range }, this.#directory)
+      return await repairObject(this.#parts, this.#puts, { partition, range }, this.#directory)
     } catch (error) {
       return this.#passOver(error)
     }
@@ -186,19 +186,19 @@ export class Scrubber implements ArchiveTask {
   }
 
   /** Verifies one block at a time, which bounds memory use and the time for which the event loop is blocked. */
-  async #read(named: NamedObject): Promise<readonly Damaged[]> {
+  async #read(named: ReferencedObject): Promise<readonly CorruptRange[]> {
     const store = this.#parts.storeFor('scrub')
     const { key, part: found } = await directoryOf(this.#parts, named)
     this.#directory = found
-    const part = archivedPart(key, found)
-    const damaged: Damaged[] = []
+    const part = tieredPart(key, found)
+    const damaged: CorruptRange[] = []
     for (const run of runsOf(part)) {
       const from = (run[0] as PlacedBlock).position
       const last = run.at(-1) as PlacedBlock
       const bytes = flattenRope((await store.get(key, { from, length: last.position + last.length - from })).bytes)
       for (const block of run) {
         const at = block.position - from
-        if (!isSoundBlock(bytes.subarray(at, at + block.length), part, block))
+        if (!isValidBlock(bytes.subarray(at, at + block.length), part, block))
           damaged.push({ from: block.offset, to: block.end })
         await this.#parts.life.sleep(0)
       }
@@ -207,12 +207,16 @@ export class Scrubber implements ArchiveTask {
   }
 
   /** Whether the metadata still references the object. Retention may have removed it meanwhile. */
-  #isNamed({ partition, range }: NamedObject): boolean {
+  #isNamed({ partition, range }: ReferencedObject): boolean {
     const { chain = [] } = this.#parts.node().metadata.partition(partition) ?? {}
     return chain.some(({ archive }) => archive.some(({ object }) => object === range.object))
   }
 
-  #tell({ partition: { topicId, index } }: NamedObject, damaged: readonly Damaged[], isMended: boolean): void {
+  #tell(
+    { partition: { topicId, index } }: ReferencedObject,
+    damaged: readonly CorruptRange[],
+    isMended: boolean,
+  ): void {
     const name = this.#parts.topics().find(({ id }) => id === topicId)?.name ?? topicId
     const offsets = damaged.map(({ from, to }) => `${from} to ${to - 1}`).join(', ')
     const then = isMended ? 'they were repaired from a replica' : 'no replica is left to repair them from'
@@ -224,7 +228,7 @@ export class Scrubber implements ArchiveTask {
 const runBytesMax = 8 << 20
 
 /** Groups adjacent blocks so that each group is fetched with one request. */
-function runsOf({ blocks }: ArchivedPart): PlacedBlock[][] {
+function runsOf({ blocks }: TieredPart): PlacedBlock[][] {
   const runs: PlacedBlock[][] = []
   for (const block of blocks) {
     const run = runs.at(-1)

@@ -17,15 +17,15 @@ import { toAborted } from '../../log/checkpoint.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import type { Border, SegmentRead } from '../../log/read.ts'
+import type { BatchBoundary, SegmentRead } from '../../log/read.ts'
 import type { SealBody } from '../../log/seal-file.ts'
-import type { SegmentCopy } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-copy.ts'
 import { openAmong, type SegmentTransactions } from '../../log/transactions.ts'
 import type { KnownAtEnd, PartitionObjectWriter } from '../../objects/object-format.ts'
-import type { Pace } from '../../objects/pace.ts'
+import type { ByteRateLimiter } from '../../objects/pace.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { otherReplicas } from '../api/segment-place.ts'
-import type { ArchiveParts } from './parts.ts'
+import type { TieringDeps } from './parts.ts'
 
 /**
  * Limits of one read. A piece blocks the event loop for about half a millisecond. With small batches, the cost depends
@@ -39,7 +39,7 @@ export interface ObjectSource {
   readonly partition: PartitionId
   readonly log: PartitionLog
   /** This node's replica, or null if it has none. */
-  readonly copy: SegmentCopy | null
+  readonly copy: SegmentReplica | null
   readonly segment: Segment
   readonly from: Offset
   readonly to: Offset
@@ -48,7 +48,7 @@ export interface ObjectSource {
 }
 
 /** The parts of an object's directory that cannot be derived from its batches. */
-export interface KnownOfEnd extends KnownAtEnd {
+export interface PreviousDirectoryState extends KnownAtEnd {
   readonly timesSettled: boolean
   /**
    * The transactions of the whole segment. Null if the old directory does not have them, or may not have all of them.
@@ -56,7 +56,7 @@ export interface KnownOfEnd extends KnownAtEnd {
   readonly transactions: SegmentTransactions | null
 }
 
-export interface Stretch {
+export interface OffsetRange {
   readonly from: Offset
   readonly to: Offset
 }
@@ -64,19 +64,19 @@ export interface Stretch {
 export class SegmentObject {
   readonly writer: PartitionObjectWriter
   /** Offset ranges that this upload found corrupt or missing, and that no other replica supplied. */
-  readonly lost: Stretch[] = []
+  readonly lost: OffsetRange[] = []
   /** True if records are missing locally and none of the nodes that should have them responded. */
   isUnanswered = false
   /** The seal file, or the old directory, lacks a transaction that the batches show. */
   isContradicted = false
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   readonly #source: ObjectSource
   readonly #pool: BufferPool
   readonly #held: (() => void)[] = []
   /** The size of the next read, adapted to the sizes of the batches read so far. */
   #pieceBytes = pieceBytesMin
 
-  constructor(parts: ArchiveParts, source: ObjectSource, pool: BufferPool, writer: PartitionObjectWriter) {
+  constructor(parts: TieringDeps, source: ObjectSource, pool: BufferPool, writer: PartitionObjectWriter) {
     this.#parts = parts
     this.#source = source
     this.#pool = pool
@@ -84,11 +84,11 @@ export class SegmentObject {
   }
 
   /** Adds batches up to the source's end, or until the object reaches its size limit. */
-  async fill(pace: Pace): Promise<void> {
+  async fill(pace: ByteRateLimiter): Promise<void> {
     const { writer } = this
     const { log, copy, to: end } = this.#source
     /** The offset and file position after the last piece, which saves the next read an index lookup. */
-    let border: Border | null = null
+    let border: BatchBoundary | null = null
     while (writer.end < end) {
       const isFirst = writer.bytes === 0
       const room = this.#parts.settings.objectBytes - writer.bytes
@@ -121,7 +121,7 @@ export class SegmentObject {
    * Writes the object's directory, with the state of all producers if the segment ends in this object. `before` is the
    * state from the object that this one replaces.
    */
-  async finish(before: KnownOfEnd | null = null) {
+  async finish(before: PreviousDirectoryState | null = null) {
     const { copy, segment, to } = this.#source
     const { writer } = this
     const endsSegment = writer.end === segment.end
@@ -249,7 +249,7 @@ function statedIn({ aborted, producers }: SealBody): SegmentTransactions {
  * Returns the length of the prefix of `records` that consists of valid, consecutive batches of the segment from offset
  * `from` up to `to`.
  */
-function soundBytes(records: Rope, { from, to }: Stretch, { leaderEpoch }: Segment): number {
+function soundBytes(records: Rope, { from, to }: OffsetRange, { leaderEpoch }: Segment): number {
   const bytes = Buffer.concat(records.chunks as Buffer[])
   let at = 0
   let next: number = from

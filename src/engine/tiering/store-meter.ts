@@ -1,5 +1,5 @@
 /**
- * Every request to the object store passes through here. Background requests go through the `RequestGate`. All requests
+ * Every request to the object store passes through here. Background requests go through the `StoreRequestLimiter`. All requests
  * are counted, because they cost money and because a failing store must be visible. The meter sends no requests of its
  * own.
  */
@@ -10,8 +10,8 @@ import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { topicOfKey } from '../../objects/keys.ts'
-import type { Lifetime } from './lifetime.ts'
-import { RequestGate, type StoreUse } from './request-gate.ts'
+import type { ServiceLifetime } from './lifetime.ts'
+import { StoreRequestLimiter, type StoreUse } from './request-gate.ts'
 
 export type StoreOperation = 'put' | 'get' | 'list' | 'remove'
 
@@ -23,7 +23,7 @@ const dayMs = 86_400_000
 const topicsMax = 100_000
 
 /** Counts are since the node's start. */
-export interface StoreFigures {
+export interface StoreStats {
   /** By operation, then by purpose. */
   readonly requests: ReadonlyMap<StoreOperation, ReadonlyMap<StoreUse, number>>
   /** By operation, then by the topic of the object. Requests that concern no topic are left out. */
@@ -44,8 +44,8 @@ export interface StoreFigures {
 export class StoreMeter {
   readonly #store: ObjectStore
   readonly #clock: Clock
-  readonly #life: Lifetime
-  readonly #gate: RequestGate
+  readonly #life: ServiceLifetime
+  readonly #gate: StoreRequestLimiter
   readonly #requests = new Map(operations.map(operation => [operation, new Map<StoreUse, number>()]))
   readonly #topicRequests = new Map(operations.map(operation => [operation, new Map<TopicId, number>()]))
   readonly #errors = new Map(operations.map(operation => [operation, new Map<string, number>()]))
@@ -59,11 +59,11 @@ export class StoreMeter {
   /** The latest failure since the last success. Unlike a timeout, a refusal does not clear up on its own. */
   #failure: { readonly why: string; readonly isRefusal: boolean } | null = null
 
-  constructor(store: ObjectStore, clock: Clock, life: Lifetime) {
+  constructor(store: ObjectStore, clock: Clock, life: ServiceLifetime) {
     this.#store = store
     this.#clock = clock
     this.#life = life
-    this.#gate = new RequestGate(life)
+    this.#gate = new StoreRequestLimiter(life)
     this.#room = { bytes: null, sinceMs: clock.monotonicMs() }
   }
 
@@ -79,7 +79,7 @@ export class StoreMeter {
     this.#room = { bytes, sinceMs: nowMs }
   }
 
-  get figures(): StoreFigures {
+  get figures(): StoreStats {
     const failingMs = this.#failingSinceMs === null ? 0 : this.#clock.monotonicMs() - this.#failingSinceMs
     return {
       requests: this.#requests,

@@ -1,12 +1,12 @@
 /** Logs the traits of an object store that fail no request but make it grow without bound: once when they appear, and once when they end. */
 import { deleteErrorText, keepsVersionsText, type StoreTraits } from '../../io/object-store.ts'
-import type { ArchiveParts } from './parts.ts'
+import type { TieringDeps } from './parts.ts'
 
 export class StoreWarnings {
-  readonly #report: ArchiveParts['report']
+  readonly #report: TieringDeps['report']
   #logged: StoreTraits = { deleteError: null, keepsVersions: false }
 
-  constructor(report: ArchiveParts['report']) {
+  constructor(report: TieringDeps['report']) {
     this.#report = report
   }
 

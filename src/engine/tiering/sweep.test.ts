@@ -10,11 +10,11 @@ import { archives } from '../../cluster/commands.ts'
 import { id, TestCluster } from '../../cluster/testing/cluster.ts'
 import { archiveSettings } from '../../config/tiering-settings.ts'
 import type { Clock, ClockTrust } from '../../io/clock.ts'
-import { firstMendingNumber, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
-import { Orphans } from '../../objects/orphans.ts'
+import { firstRepairNumber, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
+import { OrphanDetector } from '../../objects/orphans.ts'
 import { SimulatedBucket } from '../../sim/testing/object-store.ts'
-import type { ArchiveParts } from './parts.ts'
-import { Sweeper } from './sweep.ts'
+import type { TieringDeps } from './parts.ts'
+import { OrphanSweeper } from './sweep.ts'
 
 /** A store that answers at once. */
 const noDelay: Clock = {
@@ -33,7 +33,7 @@ class Swept extends TestCluster {
   readonly partition0: PartitionId
   readonly bucket = new SimulatedBucket(noDelay, new Prng(1))
   readonly problems: string[] = []
-  readonly sweeper: Sweeper
+  readonly sweeper: OrphanSweeper
   counts = true
   trust: ClockTrust = 'full'
   #nowMs = 0
@@ -59,7 +59,7 @@ class Swept extends TestCluster {
       report: ({ what }: { readonly what: string }) => this.problems.push(what),
     }
     const copies = { isOpen: true, lookAgain: async () => this.counts }
-    this.sweeper = new Sweeper(parts as unknown as ArchiveParts, copies)
+    this.sweeper = new OrphanSweeper(parts as unknown as TieringDeps, copies)
   }
 
   #archive(base: number): void {
@@ -96,13 +96,13 @@ class Swept extends TestCluster {
 describe('an orphan', () => {
   it('is what nobody names, of a life that is over, below what is archived without a gap', () => {
     const c = new Swept()
-    const orphans = () => new Orphans(c.metadata)
+    const orphans = () => new OrphanDetector(c.metadata)
     const has = (object: string, base: number) => orphans().has(parsePartitionKey(c.key(object, base))!)
     assert.ok(has('p1-1-7', 0))
     assert.ok(has('p1-1-7', 15))
     assert.ok(!has('p1-1-10', 10), 'the record names it')
     assert.ok(has('p1-2-7', 0), 'its life goes on, and names nothing there any more')
-    assert.ok(!has(`p1-2-${firstMendingNumber}`, 0), 'it may take the place of something damaged')
+    assert.ok(!has(`p1-2-${firstRepairNumber}`, 0), 'it may take the place of something damaged')
     assert.ok(!has('p1-2-7', 20), 'it is being uploaded')
     assert.ok(!has('p1-3-7', 0), 'nobody knows that life')
     assert.ok(!has('p9-1-7', 0), 'nobody knows that node')

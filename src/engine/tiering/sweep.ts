@@ -12,10 +12,10 @@
 import { mayDeleteByAge } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
 import { isSeal, type PartitionObject, parseJournalKey, parsePartitionKey } from '../../objects/keys.ts'
-import { Orphans } from '../../objects/orphans.ts'
+import { OrphanDetector } from '../../objects/orphans.ts'
 import type { SweepFigures } from '../api/services.ts'
-import type { MetadataCopies } from './metadata-snapshots.ts'
-import type { ArchiveParts, ArchiveTask } from './parts.ts'
+import type { MetadataSnapshots } from './metadata-snapshots.ts'
+import type { TieringDeps, TieringTask } from './parts.ts'
 
 const foldersCount = 256
 const folderMsMax = 60_000
@@ -25,15 +25,15 @@ const orphanShareMax = 0.01
 const keysMax = 1000
 const examplesMax = 10
 
-interface Look {
+interface FolderScan {
   readonly objects: number
   readonly orphans: readonly string[]
 }
 
-export class Sweeper implements ArchiveTask {
+export class OrphanSweeper implements TieringTask {
   readonly name = 'the sweep of the object store'
-  readonly #parts: ArchiveParts
-  readonly #copies: Pick<MetadataCopies, 'isOpen' | 'lookAgain'>
+  readonly #parts: TieringDeps
+  readonly #copies: Pick<MetadataSnapshots, 'isOpen' | 'lookAgain'>
   readonly #orphans = new Map<number, number>()
   #folder = 0
   /** How many folders the first round, which deletes nothing, has counted so far. */
@@ -48,7 +48,7 @@ export class Sweeper implements ArchiveTask {
   /** How many times the operator has resumed the sweep. */
   #wishes = 0
 
-  constructor(parts: ArchiveParts, copies: Pick<MetadataCopies, 'isOpen' | 'lookAgain'>) {
+  constructor(parts: TieringDeps, copies: Pick<MetadataSnapshots, 'isOpen' | 'lookAgain'>) {
     this.#parts = parts
     this.#copies = copies
   }
@@ -109,7 +109,7 @@ export class Sweeper implements ArchiveTask {
     await this.#remove(folder, found.orphans)
   }
 
-  #stop(folder: number, { orphans, objects }: Look): void {
+  #stop(folder: number, { orphans, objects }: FolderScan): void {
     this.#stoppedAt = folder
     this.#examples = orphans.slice(0, examplesMax)
     this.#stopped = `${orphans.length} of ${objects} objects in a folder of the object store belong to no topic, as far as this cluster knows`
@@ -117,11 +117,11 @@ export class Sweeper implements ArchiveTask {
     this.#parts.report({ event: 'archive problem', what })
   }
 
-  async #list(folder: number): Promise<Look> {
+  async #list(folder: number): Promise<FolderScan> {
     const { clusterId, settings, node } = this.#parts
     const store = this.#parts.storeFor('delete')
     const prefix = `${folder.toString(16).padStart(2, '0')}/${clusterId}/`
-    const known = new Orphans(node().metadata)
+    const known = new OrphanDetector(node().metadata)
     const orphans: string[] = []
     let objects = 0
     for await (const { entries, storeTimeMs } of pagesOf(store, prefix)) {
@@ -140,7 +140,7 @@ export class Sweeper implements ArchiveTask {
     for (let from = 0; from < keys.length; from += keysMax) {
       if (!(await this.#copies.lookAgain())) return
       // Check again against the latest metadata, which may have changed during the requests to the store.
-      const known = new Orphans(this.#parts.node().metadata)
+      const known = new OrphanDetector(this.#parts.node().metadata)
       const some = keys.slice(from, from + keysMax).filter(key => isOrphan(known, key))
       if (some.length === 0) continue
       const left = await store.remove(some)
@@ -150,7 +150,7 @@ export class Sweeper implements ArchiveTask {
   }
 }
 
-function isOrphan(known: Orphans, key: string): boolean {
+function isOrphan(known: OrphanDetector, key: string): boolean {
   const ofJournal = parseJournalKey(key)
   return ofJournal === null ? known.has(parsePartitionKey(key) as PartitionObject) : known.hasOfJournal(ofJournal)
 }

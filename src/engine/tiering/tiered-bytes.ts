@@ -3,18 +3,18 @@ import { archivedBytes, archivedEnd, isArchived, isGivenUp, type Partition } fro
 import { placeOf } from '../api/segment-place.ts'
 import type { SegmentPlace } from '../api/storage.ts'
 
-export interface ArchiveShare {
+export interface TieredBytes {
   readonly archivedBytes: number
-  /** Bytes of sealed segments that are not uploaded yet. `Archive.shareOf` adds the open segment. */
+  /** Bytes of sealed segments that are not uploaded yet. `Tiering.shareOf` adds the open segment. */
   readonly waitingBytes: number
   /** Creation time of the oldest segment with records that is not fully uploaded. Null if there is none. */
   readonly waitingSinceMs: number | null
 }
 
 /** Cached by metadata record: records are immutable, and a chain may have thousands of segments. */
-const known = new WeakMap<Partition, ArchiveShare>()
+const known = new WeakMap<Partition, TieredBytes>()
 
-export function archiveShareOf(record: Partition): ArchiveShare {
+export function tieredBytesOf(record: Partition): TieredBytes {
   const before = known.get(record)
   if (before !== undefined) return before
   let [storedBytes, waitingBytes] = [0, 0]

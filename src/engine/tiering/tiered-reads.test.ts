@@ -4,14 +4,14 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { isArchived } from '../../chain/segment.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
-import { type ArchivedNode, type ArchivedNodeOptions, MemoryStore, startArchived } from './testing/tiering.ts'
+import { MemoryStore, startTiered, type TieredNode, type TieredNodeOptions } from './testing/tiering.ts'
 
 const segments = 3
 const batches = 4
 
 /** Three sealed segments that lie only in the store, and an open one with a record. */
-async function released(store: MemoryStore, options?: ArchivedNodeOptions) {
-  const node = await startArchived(store, undefined, options)
+async function released(store: MemoryStore, options?: TieredNodeOptions) {
+  const node = await startTiered(store, undefined, options)
   await writeSegments(node)
   const before = await node.readAll()
   for (const { id: segment } of node.chain().filter(isArchived)) await release(node, segment)
@@ -19,7 +19,7 @@ async function released(store: MemoryStore, options?: ArchivedNodeOptions) {
   return { node, before }
 }
 
-async function writeSegments(node: ArchivedNode): Promise<void> {
+async function writeSegments(node: TieredNode): Promise<void> {
   for (let i = 0; i < segments; i++) {
     for (let j = 0; j < batches; j++) await node.write(`${i} ${j}`, 1000)
     await node.engine.seal(node.partition.topicId, 0)
@@ -28,7 +28,7 @@ async function writeSegments(node: ArchivedNode): Promise<void> {
   await node.until(chain => chain.filter(isArchived).length === segments)
 }
 
-async function release(node: ArchivedNode, segment: ArchivedNode['partition']['index']): Promise<void> {
+async function release(node: TieredNode, segment: TieredNode['partition']['index']): Promise<void> {
   const { engine, partition } = node
   for (;;) {
     const version = engine.node.metadata.partition({ topicId: partition.topicId, index: 0 })?.version ?? 0
@@ -40,7 +40,7 @@ async function release(node: ArchivedNode, segment: ArchivedNode['partition']['i
 }
 
 const isObject = (key: string) => parsePartitionKey(key) !== null
-const readAt = (node: ArchivedNode, from: number) =>
+const readAt = (node: TieredNode, from: number) =>
   node.partition.read({ from: from as Offset, bytesMax: 1 << 20, minOne: true })
 
 describe('records that lie only in the store', () => {
@@ -52,7 +52,7 @@ describe('records that lie only in the store', () => {
     assert.equal(node.partition.tiers?.storedEnd, segments * batches)
     assert.ok(node.partition.storedBytes < 1000)
     await node[Symbol.asyncDispose]()
-    await using again = await startArchived(store, node.disk)
+    await using again = await startTiered(store, node.disk)
     assert.ok((await again.readAll()).equals(before))
     assert.deepEqual(again.problems, [])
   })
@@ -77,7 +77,7 @@ describe('records that lie only in the store', () => {
 
   it('are found although their files leave the disk while a look-up is under way', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     await writeSegments(node)
     const [first, ...others] = node.chain().filter(isArchived)
     assert.ok(first !== undefined)

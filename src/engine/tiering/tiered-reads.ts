@@ -9,27 +9,27 @@ import { archivedEnd, type PartitionId, type Segment, segmentAt } from '../../ch
 import type { Clock } from '../../io/clock.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
 import type { Node } from '../../node/node.ts'
-import type { ArchivedBatch, ArchivedSegments, ArchiveReader } from '../../objects/object-reader.ts'
+import type { ObjectReader, TieredBatch, TieredSegments } from '../../objects/object-reader.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 
-export interface ArchivedReadsParts {
+export interface TieredReadsDeps {
   readonly clock: Clock
   readonly node: () => Node
-  readonly reader: ArchiveReader
+  readonly reader: ObjectReader
   /** `remote.fetch.max.wait.ms`. */
   readonly fetchWaitMs: () => number
 }
 
-export type ArchivedOutcome = Pick<ReadOutcome, 'error' | 'records' | 'release' | 'isLate'>
+export type TieredReadOutcome = Pick<ReadOutcome, 'error' | 'records' | 'release' | 'isLate'>
 
 /** How long an offset lookup by timestamp waits for the store. Unlike with fetches, clients do not poll for it. */
 const lookUpWaitMs = 10_000
 
-export class ArchivedReads {
+export class TieredReads {
   readonly #id: PartitionId
-  readonly #parts: ArchivedReadsParts
+  readonly #parts: TieredReadsDeps
 
-  constructor(id: PartitionId, parts: ArchivedReadsParts) {
+  constructor(id: PartitionId, parts: TieredReadsDeps) {
     this.#id = id
     this.#parts = parts
   }
@@ -40,7 +40,7 @@ export class ArchivedReads {
     return segment !== null && offset < archivedEnd(segment)
   }
 
-  async read(request: ReadRequest): Promise<ArchivedOutcome> {
+  async read(request: ReadRequest): Promise<TieredReadOutcome> {
     const { clock, reader, fetchWaitMs } = this.#parts
     const { from, bytesMax, minOne, patience } = request
     const beganMs = clock.monotonicMs()
@@ -63,7 +63,7 @@ export class ArchivedReads {
    * Yields the batches in `[from, to)` that may contain a timestamp of `sinceMs` or later. Rejects with OVERLOADED if
    * the store does not deliver them.
    */
-  batches(from: Offset, to: Offset, sinceMs: number): AsyncGenerator<ArchivedBatch> {
+  batches(from: Offset, to: Offset, sinceMs: number): AsyncGenerator<TieredBatch> {
     const wanted = { from, to, sinceMs, waitMs: lookUpWaitMs }
     return this.#parts.reader.batches(this.#id, this.#segmentsFor(from), wanted)
   }
@@ -77,7 +77,7 @@ export class ArchivedReads {
   }
 
   /** Leaves out later segments that this node has locally, so that they are not prefetched from the store. */
-  #segmentsFor(from: Offset): ArchivedSegments {
+  #segmentsFor(from: Offset): TieredSegments {
     const wanted = this.#segmentAt(from)?.id
     return offset => {
       const segment = this.#segmentAt(offset)

@@ -9,43 +9,43 @@
 import type { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import { type ArchivedRange, isStored, type PartitionId, writtenAs } from '../../chain/segment.ts'
+import { isDiskless, type PartitionId, type UploadedRange, writtenAs } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import { livesInStore } from '../../node/stored-metadata.ts'
+import { isDurableInStore } from '../../node/stored-metadata.ts'
 import { isOfObject, loadParts } from '../../objects/directory.ts'
-import { firstMendingNumber, type ObjectName, partitionObjectKey } from '../../objects/keys.ts'
-import { type ArchiveDamage, ArchiveReader } from '../../objects/object-reader.ts'
+import { firstRepairNumber, type ObjectName, partitionObjectKey } from '../../objects/keys.ts'
+import { type ObjectCorruption, ObjectReader } from '../../objects/object-reader.ts'
 import { completePart, endTimesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
-import { askAgain } from '../../objects/retry.ts'
+import { withRetries } from '../../objects/retry.ts'
 import { withSecondAttempts } from '../../objects/second-attempts.ts'
 import type { NodeProblem } from '../api/cluster-findings.ts'
 import { within } from '../api/deadline.ts'
 import type { Sweeping } from '../api/services.ts'
-import { Cleaner } from './cleaner.ts'
-import { Leaver } from './disablement.ts'
-import { isClosed, Lifetime } from './lifetime.ts'
-import { Releaser } from './local-retention.ts'
-import { MetadataCopies, type MetadataCopiesParts } from './metadata-snapshots.ts'
+import { ObjectCleaner } from './cleaner.ts'
+import { TieringDisablement } from './disablement.ts'
+import { isClosed, ServiceLifetime } from './lifetime.ts'
+import { LocalRetention } from './local-retention.ts'
+import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
 import { MissingObjects } from './missing-objects.ts'
-import type { ArchiveParts, ArchiveTask } from './parts.ts'
+import type { TieringDeps, TieringTask } from './parts.ts'
 import { RelayObjects } from './relay-objects.ts'
-import { Scrubber } from './scrub.ts'
-import { type StoreFigures, StoreMeter } from './store-meter.ts'
-import { Sweeper } from './sweep.ts'
-import { type ArchiveShare, archiveShareOf } from './tiered-bytes.ts'
-import { ArchivedReads } from './tiered-reads.ts'
-import { UploadOrders } from './upload-orders.ts'
-import { Uploader } from './uploader.ts'
+import { ObjectScrubber } from './scrub.ts'
+import { StoreMeter, type StoreStats } from './store-meter.ts'
+import { OrphanSweeper } from './sweep.ts'
+import { type TieredBytes, tieredBytesOf } from './tiered-bytes.ts'
+import { TieredReads } from './tiered-reads.ts'
+import { UploadAssigner } from './upload-orders.ts'
+import { SegmentUploader } from './uploader.ts'
 
-export interface ArchiveOptions
-  extends Omit<ArchiveParts, 'storeFor' | 'urgentStore' | 'life' | 'nextName' | 'nextMendingName'> {
+export interface TieringOptions
+  extends Omit<TieringDeps, 'storeFor' | 'urgentStore' | 'life' | 'nextName' | 'nextMendingName'> {
   readonly store: ObjectStore
   /** The store's URL as the operator writes it, without secrets. */
   readonly storeUrl: string
-  readonly older: MetadataCopiesParts['older']
+  readonly older: MetadataSnapshotsDeps['older']
   readonly saveMetadata: () => Promise<void>
   /** Stops the process: the disk can no longer be trusted, or an invariant is broken. */
   readonly fail: (error: unknown) => void
@@ -61,29 +61,29 @@ const producersRetryMsMax = 2_000
 const lastCopyMsMax = 2_000
 const servingMsMax = 5_000
 
-export class Archive {
-  readonly parts: ArchiveParts
-  readonly reader: ArchiveReader
+export class Tiering {
+  readonly parts: TieringDeps
+  readonly reader: ObjectReader
   /** The metadata snapshots. Uploads, local retention and deletions first check here that the store may be used. */
-  readonly copies: MetadataCopies
-  readonly sweeper: Sweeper
+  readonly copies: MetadataSnapshots
+  readonly sweeper: OrphanSweeper
   readonly relayObjects: RelayObjects
-  readonly uploader: Uploader
+  readonly uploader: SegmentUploader
   /** Supplies a health warning from other components that depend on the store. */
   otherWarning: () => string | null = () => null
-  readonly #options: ArchiveOptions
-  readonly #life: Lifetime
+  readonly #options: TieringOptions
+  readonly #life: ServiceLifetime
   readonly #missing: MissingObjects
   readonly #meter: StoreMeter
-  readonly #tasks: ArchiveTask[]
+  readonly #tasks: TieringTask[]
   readonly #timers = new Set<Timer>()
   readonly #looks = new Set<Promise<void>>()
   #named = 0
 
-  constructor(options: ArchiveOptions) {
+  constructor(options: TieringOptions) {
     const { store, clock } = options
     this.#options = options
-    this.#life = new Lifetime(clock)
+    this.#life = new ServiceLifetime(clock)
     this.#meter = new StoreMeter(store, clock, this.#life)
     this.parts = {
       ...options,
@@ -91,7 +91,7 @@ export class Archive {
       storeFor: use => this.#meter.storeFor(use),
       urgentStore: withSecondAttempts(this.#meter.storeFor('journal'), clock),
       nextName: () => this.#nextName(0),
-      nextMendingName: () => this.#nextName(firstMendingNumber),
+      nextMendingName: () => this.#nextName(firstRepairNumber),
     }
     const copied = {
       ...this.parts,
@@ -101,9 +101,9 @@ export class Archive {
       store: withSecondAttempts(this.#meter.storeFor('metadata'), clock),
       onEmptied: () => scrubber.suspectAllOnDisks(),
     }
-    this.copies = new MetadataCopies(copied)
-    const scrubber: Scrubber = new Scrubber(this.parts, this.copies)
-    this.reader = new ArchiveReader({
+    this.copies = new MetadataSnapshots(copied)
+    const scrubber: ObjectScrubber = new ObjectScrubber(this.parts, this.copies)
+    this.reader = new ObjectReader({
       store: this.parts.storeFor('read'),
       clock,
       clusterId: options.clusterId,
@@ -112,19 +112,19 @@ export class Archive {
       onDamage: damage => this.#tellDamage(damage),
     })
     this.relayObjects = new RelayObjects(this.parts)
-    this.sweeper = new Sweeper(this.parts, this.copies)
-    this.uploader = new Uploader(this.parts, {
+    this.sweeper = new OrphanSweeper(this.parts, this.copies)
+    this.uploader = new SegmentUploader(this.parts, {
       isOpen: () => this.copies.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
     this.#missing = new MissingObjects(this.parts)
     this.#tasks = [
       this.#missing,
-      new UploadOrders(this.parts, this.uploader),
+      new UploadAssigner(this.parts, this.uploader),
       this.uploader,
-      new Releaser(this.parts, this.copies, named => scrubber.suspect(named)),
-      new Leaver(this.parts),
-      new Cleaner(this.parts, this.copies),
+      new LocalRetention(this.parts, this.copies, named => scrubber.suspect(named)),
+      new TieringDisablement(this.parts),
+      new ObjectCleaner(this.parts, this.copies),
       this.sweeper,
       this.relayObjects,
       scrubber,
@@ -132,14 +132,14 @@ export class Archive {
   }
 
   /** Must be called before `start`. */
-  addTask(task: ArchiveTask): void {
+  addTask(task: TieringTask): void {
     this.#tasks.push(task)
   }
 
   /** Returns the reader of uploaded records for a partition of this node. */
-  readsOf(id: PartitionId): ArchivedReads {
+  readsOf(id: PartitionId): TieredReads {
     const { clock, settings, node } = this.#options
-    return new ArchivedReads(id, { clock, node, reader: this.reader, fetchWaitMs: () => settings.fetchWaitMs })
+    return new TieredReads(id, { clock, node, reader: this.reader, fetchWaitMs: () => settings.fetchWaitMs })
   }
 
   /**
@@ -163,8 +163,8 @@ export class Archive {
       }
       await this.#life.sleep(Math.min(waitMs, producersRetryMsMax))
     }
-    const patient = { get: (key: string, range: ObjectRange) => askAgain(() => store.get(key, range), wait) }
-    const partsOf = async (range: ArchivedRange) => {
+    const patient = { get: (key: string, range: ObjectRange) => withRetries(() => store.get(key, range), wait) }
+    const partsOf = async (range: UploadedRange) => {
       const { base, end, object } = range
       const key = partitionObjectKey({ clusterId, partition: id, base, object })
       // Retry once, because the store may corrupt a response.
@@ -177,7 +177,8 @@ export class Archive {
     const isStillStored =
       node().metadata.partition(id)?.config.flush === 'store' ||
       (ended === undefined ? 0 : writtenAs(ended)) >= node().metadata.restoredFrom
-    const isComplete = ended !== undefined && isStored(ended) && ended.sealReason !== 'forced recovery' && isStillStored
+    const isComplete =
+      ended !== undefined && isDiskless(ended) && ended.sealReason !== 'forced recovery' && isStillStored
     return producersAtEnd(archive.reverse(), ended?.end as Offset, partsOf, isComplete)
   }
 
@@ -185,12 +186,12 @@ export class Archive {
     return `${this.#options.topics().find(({ id }) => id === topicId)?.name ?? topicId}-${index}`
   }
 
-  #tellDamage({ partition, from, to, sentence }: ArchiveDamage): void {
+  #tellDamage({ partition, from, to, sentence }: ObjectCorruption): void {
     const what = `offsets ${from} to ${to - 1} of ${this.#nameOf(partition)} cannot be read from the object store: ${sentence}`
     this.#options.report({ event: 'archive problem', what })
   }
 
-  get store(): StoreFigures {
+  get store(): StoreStats {
     return this.#meter.figures
   }
 
@@ -202,11 +203,11 @@ export class Archive {
   }
 
   /** The uploaded and waiting bytes of one partition. Waiting bytes include the local replica of its open segment. */
-  shareOf({ topicId, index }: PartitionId): ArchiveShare {
+  shareOf({ topicId, index }: PartitionId): TieredBytes {
     const { node, copies } = this.#options
     const record = node().metadata.partition({ topicId, index })
     if (record === null) return { archivedBytes: 0, waitingBytes: 0, waitingSinceMs: null }
-    const share = archiveShareOf(record)
+    const share = tieredBytesOf(record)
     const last = record.chain.at(-1)
     const open = last?.end === null ? copies.logOf({ topicId, index }).copies.at(-1) : undefined
     if (last === undefined || open?.id !== last.id || open.isEmpty) return share
@@ -239,7 +240,7 @@ export class Archive {
     // The store check matters only for a store that is new to the cluster. Otherwise do not wait for it: the start
     // waits for takeovers, and those wait for the metadata log.
     const { metadata } = this.#options.node()
-    const isNeeded = metadata.storeUrl === this.#options.storeUrl && livesInStore(metadata)
+    const isNeeded = metadata.storeUrl === this.#options.storeUrl && isDurableInStore(metadata)
     if (tried !== undefined && !isNeeded) await tried
     if (this.#life.isOver) return
     this.copies.start()
@@ -278,7 +279,7 @@ export class Archive {
     await Promise.all(this.#looks)
   }
 
-  #look(task: ArchiveTask): void {
+  #look(task: TieringTask): void {
     const look = this.#life
       .watch(task.name, task.look())
       .catch(error => this.#failed(task, error))
@@ -294,7 +295,7 @@ export class Archive {
     this.#looks.add(look)
   }
 
-  #failed(task: ArchiveTask, error: unknown): void {
+  #failed(task: TieringTask, error: unknown): void {
     if (isClosed(error)) return
     if (error instanceof InvariantViolation) this.#options.fail(error)
     else this.#options.report({ event: 'archive problem', what: `${task.name}: ${String(error)}` })

@@ -10,7 +10,7 @@ import type { NodeId, SegmentId } from '../../base/ids.ts'
 import { array, bool, int16, int64, message } from '../../wire/messages/schema.ts'
 import { peerApi, peerTable } from '../api/peer-api.ts'
 import type { UploadReport, UploadService } from '../api/services.ts'
-import type { ArchiveParts, ArchiveTask } from './parts.ts'
+import type { TieringDeps, TieringTask } from './parts.ts'
 import { dueSegments } from './upload-queue.ts'
 import { shareUploads } from './upload-shares.ts'
 
@@ -38,14 +38,14 @@ const answerMsMax = 2_000
  */
 const unknownMsMax = 60_000
 
-export class UploadOrders implements ArchiveTask {
+export class UploadAssigner implements TieringTask {
   readonly name = 'scheduling uploads'
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   readonly #own: UploadService
   /** Live nodes that do not respond, each with the time of its first missed response. */
   #silent = new Map<NodeId, number>()
 
-  constructor(parts: ArchiveParts, own: UploadService) {
+  constructor(parts: TieringDeps, own: UploadService) {
     this.#parts = parts
     this.#own = own
   }

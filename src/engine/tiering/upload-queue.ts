@@ -3,7 +3,14 @@
  * oldest that are not fully uploaded.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
-import { isArchived, isGivenUp, isStored, type Partition, type PartitionId, type Segment } from '../../chain/segment.ts'
+import {
+  isArchived,
+  isDiskless,
+  isGivenUp,
+  type Partition,
+  type PartitionId,
+  type Segment,
+} from '../../chain/segment.ts'
 import { diskless } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Topic } from '../api/storage.ts'
@@ -19,7 +26,7 @@ export interface Upload {
  * Whether the topic's segments are uploaded. Internal topics always are, so that a restore brings back the offsets of
  * groups.
  */
-export function isUploaded({ internal, settings }: Pick<Topic, 'internal' | 'settings'>): boolean {
+export function isTieredTopic({ internal, settings }: Pick<Topic, 'internal' | 'settings'>): boolean {
   return internal || settings.flush === 'store' || (settings.isTiered && !settings.isCopyingOff)
 }
 
@@ -28,7 +35,7 @@ const segmentsAtOnce = 3
 
 function* uploadedPartitions(metadata: Metadata, topics: readonly Topic[]) {
   for (const topic of topics) {
-    const record = isUploaded(topic) ? metadata.topics.get(topic.id) : undefined
+    const record = isTieredTopic(topic) ? metadata.topics.get(topic.id) : undefined
     for (const [index, partition] of (record?.partitions ?? []).entries()) yield { topic, index, partition }
   }
 }
@@ -39,7 +46,7 @@ const awaiting = new WeakMap<Partition, readonly Segment[]>()
 function awaitingUpload(partition: Partition): readonly Segment[] {
   let segments = awaiting.get(partition)
   if (segments === undefined) {
-    segments = partition.chain.filter(segment => mayUpload(partition, segment) && !isStored(segment))
+    segments = partition.chain.filter(segment => mayUpload(partition, segment) && !isDiskless(segment))
     awaiting.set(partition, segments)
   }
   return segments
@@ -96,7 +103,7 @@ export function mayUpload({ logStartOffset }: Pick<Partition, 'logStartOffset'>,
   if (isGivenUp(segment)) return false
   // The writer uploads a segment of a diskless topic even below the log start offset. Until then the segment pins the
   // journal, which has the producer state at its end.
-  if (isStored(segment)) return state === 'sealed' && !isArchived(segment)
+  if (isDiskless(segment)) return state === 'sealed' && !isArchived(segment)
   return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isArchived(segment)
 }
 

@@ -5,13 +5,13 @@ import { isArchived, type Segment } from '../../chain/segment.ts'
 import { loadDirectory } from '../../objects/directory.ts'
 import { parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import type { MemoryDisk } from '../../sim/testing/disk.ts'
-import { type ArchivedNode, MemoryStore, startArchived } from './testing/tiering.ts'
+import { MemoryStore, startTiered, type TieredNode } from './testing/tiering.ts'
 
 const sealed = (chain: readonly Segment[]) => chain.filter(({ end }) => end !== null)
 const allArchived = (segments: number) => (chain: readonly Segment[]) =>
   sealed(chain).length >= segments && sealed(chain).every(isArchived)
 
-async function writeSegments(node: ArchivedNode, segments: number, batches = 3): Promise<void> {
+async function writeSegments(node: TieredNode, segments: number, batches = 3): Promise<void> {
   for (let i = 0; i < segments; i++) {
     for (let j = 0; j < batches; j++) await node.write(`${i} ${j}`, 1000)
     await node.engine.seal(node.partition.topicId, 0)
@@ -19,7 +19,7 @@ async function writeSegments(node: ArchivedNode, segments: number, batches = 3):
 }
 
 /** The log's bytes as the objects have them that the metadata names. */
-function storedBytes(node: ArchivedNode, store: MemoryStore): Buffer {
+function storedBytes(node: TieredNode, store: MemoryStore): Buffer {
   const { clusterId } = node.engine.identity
   const partition = { topicId: node.partition.topicId, index: 0 }
   const ranges = node.chain().flatMap(({ archive }) => archive)
@@ -35,7 +35,7 @@ function storedBytes(node: ArchivedNode, store: MemoryStore): Buffer {
 describe('uploads', () => {
   it('bring every sealed segment into the store, byte for byte', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     await writeSegments(node, 3)
     await node.write('open')
     await node.until(allArchived(3))
@@ -47,7 +47,7 @@ describe('uploads', () => {
 
   it('make several objects of a long segment, each readable by itself', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store, undefined, { set: { 'tidelog.store.object.bytes': '1048576' } })
+    await using node = await startTiered(store, undefined, { set: { 'tidelog.store.object.bytes': '1048576' } })
     for (let i = 0; i < 5; i++) await node.write(`${i}`, 500_000)
     await node.engine.seal(node.partition.topicId, 0)
     await node.until(allArchived(1))
@@ -75,7 +75,7 @@ describe('uploads', () => {
 
   it('put batches together that are longer than what is read at a time', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store, undefined, { topic: { 'max.message.bytes': '4000000' } })
+    await using node = await startTiered(store, undefined, { topic: { 'max.message.bytes': '4000000' } })
     for (const bytes of [10, 2_500_000, 10, 3_000_000, 2_500_000]) await node.write('long', bytes)
     await node.engine.seal(node.partition.topicId, 0)
     await node.until(allArchived(1))
@@ -88,7 +88,7 @@ describe('uploads', () => {
 
   it('leave other topics where they are, and go on with one that asks for it later', async () => {
     const store = new MemoryStore()
-    await using node = await startArchived(store, undefined, { topic: { 'remote.storage.enable': 'false' } })
+    await using node = await startTiered(store, undefined, { topic: { 'remote.storage.enable': 'false' } })
     await writeSegments(node, 2)
     const other = {
       name: 'other',
@@ -108,7 +108,7 @@ describe('uploads', () => {
   })
 
   it('seal what is old enough, so that a small topic gets there, too', async () => {
-    await using node = await startArchived(new MemoryStore(), undefined, { set: { 'tidelog.store.roll.ms': '50' } })
+    await using node = await startTiered(new MemoryStore(), undefined, { set: { 'tidelog.store.roll.ms': '50' } })
     await node.write('alone')
     await node.until(allArchived(1))
   })
@@ -125,7 +125,7 @@ describe('uploads', () => {
     store.after = (request, key) => {
       if (isUpload(request, key) && puts++ === 3) throw new TidelogError('STORE_UNKNOWN', 'no answer')
     }
-    await using node = await startArchived(store)
+    await using node = await startTiered(store)
     await writeSegments(node, 2)
     await node.until(allArchived(2))
     assert.ok((await node.readAll()).equals(storedBytes(node, store)))
@@ -140,7 +140,7 @@ describe('uploads', () => {
       return parsePartitionKey(key) === null ? found : { ...found, size: found.size - 1 }
     }
     const told = Promise.withResolvers<void>()
-    await using node = await startArchived(store, undefined, { onProblem: () => told.resolve() })
+    await using node = await startTiered(store, undefined, { onProblem: () => told.resolve() })
     await writeSegments(node, 1)
     await told.promise
     assert.match(node.problems.join(), /segment 1 of t-0 differs when it is read back from the object store/)
@@ -155,7 +155,7 @@ describe('uploads', () => {
       asked.resolve()
       return new Promise(() => {})
     }
-    const node = await startArchived(store)
+    const node = await startTiered(store)
     await writeSegments(node, 1)
     await asked.promise
     await node.engine.close()
@@ -175,7 +175,7 @@ describe('uploads', () => {
     it(`go on from what the metadata says, after a kill ${place}`, async () => {
       const store = new MemoryStore()
       const set = { 'tidelog.store.object.bytes': '1048576' }
-      const first = await startArchived(store, undefined, { set })
+      const first = await startTiered(store, undefined, { set })
       const killed = Promise.withResolvers<MemoryDisk>()
       let count = 0
       store[when] = (one, key) => {
@@ -184,7 +184,7 @@ describe('uploads', () => {
       for (let i = 0; i < 5; i++) await first.write(`${i}`, 500_000)
       void first.engine.seal(first.partition.topicId, 0)
       const disk = await killed.promise
-      await using node = await startArchived(store, disk, { set })
+      await using node = await startTiered(store, disk, { set })
       await node.engine.seal(node.partition.topicId, 0)
       await node.until(allArchived(1))
       const all = await node.readAll()
@@ -195,10 +195,10 @@ describe('uploads', () => {
 
   it('go on after a kill between the metadata and the next segment', async () => {
     const store = new MemoryStore()
-    const first = await startArchived(store)
+    const first = await startTiered(store)
     await writeSegments(first, 2)
     await first.until(chain => chain.some(isArchived))
-    await using node = await startArchived(store, first.kill())
+    await using node = await startTiered(store, first.kill())
     await node.until(allArchived(2))
     assert.ok((await node.readAll()).equals(storedBytes(node, store)))
   })

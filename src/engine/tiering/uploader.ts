@@ -15,12 +15,12 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import { type ArchivedRange, archivedEnd, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { archivedEnd, isDiskless, type PartitionId, type Segment, type UploadedRange } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
 import { isClosed } from './lifetime.ts'
-import { ObjectPuts } from './object-puts.ts'
-import { type ArchiveParts, type ArchiveTask, decided } from './parts.ts'
+import { ObjectUploader } from './object-puts.ts'
+import { proposeOrNull, type TieringDeps, type TieringTask } from './parts.ts'
 import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
 
@@ -63,11 +63,11 @@ export interface UploadHooks {
   }
 }
 
-export class Uploader implements ArchiveTask {
+export class SegmentUploader implements TieringTask {
   readonly name = 'uploads to the object store'
-  readonly #parts: ArchiveParts
+  readonly #parts: TieringDeps
   readonly #hooks: UploadHooks
-  readonly #puts: ObjectPuts
+  readonly #puts: ObjectUploader
   #ordered: ReadonlySet<SegmentId> = new Set()
   /** Segments whose upload failed, each with the time of its next attempt. */
   readonly #postponed = new Map<SegmentId, number>()
@@ -80,10 +80,10 @@ export class Uploader implements ArchiveTask {
   #pool: BufferPool | null = null
   #uploadedMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: ArchiveParts, hooks: UploadHooks) {
+  constructor(parts: TieringDeps, hooks: UploadHooks) {
     this.#parts = parts
     this.#hooks = hooks
-    this.#puts = new ObjectPuts(parts, 'upload')
+    this.#puts = new ObjectUploader(parts, 'upload')
   }
 
   /** Replaces all earlier assignments. An upload in progress still finishes its current object. */
@@ -169,7 +169,7 @@ export class Uploader implements ArchiveTask {
     try {
       await this.#upload(upload, pool)
     } catch (error) {
-      if (error instanceof Unwanted) return
+      if (error instanceof UploadAbandoned) return
       if (isClosed(error) || !(error instanceof Error) || error instanceof InvariantViolation) throw error
       // Whatever the error, it must not hold up other segments.
       this.#postpone(upload, failedAgainMs, `was not uploaded: ${error.message}`)
@@ -195,7 +195,7 @@ export class Uploader implements ArchiveTask {
     const place = { partition, segment, from: archivedEnd(segment), to: segment.end as Offset }
     const check = (part: ObjectPart, isUnanswered: boolean) => {
       this.#wanted(upload)
-      if (isStored(segment) && part.holes.length > 0) throw new TidelogError('CORRUPT', 'its cache copy is corrupt')
+      if (isDiskless(segment) && part.holes.length > 0) throw new TidelogError('CORRUPT', 'its cache copy is corrupt')
       if (isUnanswered && this.#mayWait(segment.id))
         throw new TidelogError('OVERLOADED', 'this disk lacks some of it, and the nodes that have it do not respond')
     }
@@ -226,19 +226,19 @@ export class Uploader implements ArchiveTask {
     return now - sinceMs < silentMsMax
   }
 
-  /** Returns the segment's current metadata record. Throws `Unwanted` if it should no longer be uploaded. */
+  /** Returns the segment's current metadata record. Throws `UploadAbandoned` if it should no longer be uploaded. */
   #wanted({ partition: id, segment: segmentId }: Upload): Segment {
     const partition = this.#parts.node().metadata.partition(id)
     const segment = partition?.chain.find(one => one.id === segmentId)
     if (partition === null || segment === undefined || !mayUpload(partition, segment) || !this.#hooks.isOpen())
-      throw new Unwanted()
+      throw new UploadAbandoned()
     // The journal that held this diskless segment is closed.
-    if (isStored(segment) && segment.replicas.length === 0) throw new Unwanted()
+    if (isDiskless(segment) && segment.replicas.length === 0) throw new UploadAbandoned()
     return segment
   }
 
   /** Records the object in the metadata. From then on, reads may be served from it. */
-  async #note(upload: Upload, range: ArchivedRange): Promise<void> {
+  async #note(upload: Upload, range: UploadedRange): Promise<void> {
     const { node, life } = this.#parts
     const { topicId, index } = upload.partition
     for (;;) {
@@ -248,7 +248,7 @@ export class Uploader implements ArchiveTask {
       if (version === undefined || record === undefined || isNoted || archivedEnd(record) !== range.base) return
       const archive = [...record.archive, range]
       const about = { topicId, partition: index, version, segment: record.id }
-      const outcome = await decided(this.#parts, { do: 'setArchived', ...about, archive })
+      const outcome = await proposeOrNull(this.#parts, { do: 'setArchived', ...about, archive })
       if (outcome?.ok === true) return
       if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
       await life.sleep(staleMs)
@@ -264,4 +264,4 @@ export class Uploader implements ArchiveTask {
 }
 
 /** Not a failure: retention removed the segment first, or another cluster instance now owns the store. */
-class Unwanted extends Error {}
+class UploadAbandoned extends Error {}

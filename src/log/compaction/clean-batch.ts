@@ -8,7 +8,7 @@
  * `delete.retention.ms` therefore sees every deletion.
  */
 import type { Offset } from '../../base/ids.ts'
-import { type Codec, neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import { type Codec, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -19,10 +19,10 @@ import {
 } from '../../wire/record-batch.ts'
 import { WireWriter } from '../../wire/writer.ts'
 import { endOf } from '../read.ts'
-import type { NewestOffsets } from './newest-offsets.ts'
+import type { NewestOffsetBitmap } from './newest-offsets.ts'
 import { keysAtOnce, type OffsetMap } from './offset-map.ts'
-import { RecordWalk } from './record-walk.ts'
-import { isControl, type Transactions } from './transactions.ts'
+import { RecordIterator } from './record-walk.ts'
+import { type CompactionTransactions, isControl } from './transactions.ts'
 
 /** The inputs of a round's second pass. */
 export interface CleanRules {
@@ -31,7 +31,7 @@ export interface CleanRules {
    * The key map as a bitmap of surviving offsets. Null if the first pass met a malformed batch, or if the bitmap would
    * be too large.
    */
-  readonly newest: NewestOffsets | null
+  readonly newest: NewestOffsetBitmap | null
   /** The key map does not cover this offset and later ones, so all those records are kept. */
   readonly mappedEnd: Offset
   readonly nowMs: number
@@ -62,24 +62,24 @@ export interface Kept {
 }
 
 /** Returns the decompressed records of the batch at position `at`, or null if they cannot be decompressed. */
-export function unfold(header: BatchHeader, bytes: Buffer, at: number, codecs: Codecs): Records | null {
+export function decompressRecords(header: BatchHeader, bytes: Buffer, at: number, codecs: Codecs): Records | null {
   const codec = codecOfBatch(header)
   const from = at + batchHeaderBytes
   const to = at + header.bytes
   if (codec === 'none') return { bytes, from, to }
   if (codec === null) return null
   try {
-    const unfolded = codecs.decompress(codec, bytes.subarray(from, to), unfoldedBytesMax)
+    const unfolded = codecs.decompress(codec, bytes.subarray(from, to), decompressedBytesMax)
     return { bytes: unfolded, from: 0, to: unfolded.length }
   } catch (error) {
-    if (neverUnfolds(error)) return null
+    if (isPermanentDecompressionError(error)) return null
     throw error
   }
 }
 
-const walk = new RecordWalk(Buffer.alloc(0))
+const walk = new RecordIterator(Buffer.alloc(0))
 /** Runs ahead of `walk` to prefetch keys from the map. */
-const scout = new RecordWalk(Buffer.alloc(0))
+const scout = new RecordIterator(Buffer.alloc(0))
 /** The offsets of the keys that `mapKeys` has queued for lookup. */
 const offsets = new Float64Array(keysAtOnce)
 
@@ -138,7 +138,7 @@ function noteNext(map: OffsetMap, bytes: Buffer, recordsMax: number): void {
   map.fetch()
 }
 
-const newestFor = (header: BatchHeader, { newest }: CleanRules): NewestOffsets | null =>
+const newestFor = (header: BatchHeader, { newest }: CleanRules): NewestOffsetBitmap | null =>
   newest?.covers(header.baseOffset, endOf(header)) === true ? newest : null
 
 /** Whether newer records supersede every record of a batch, as far as is known without decoding it. */
@@ -148,11 +148,11 @@ export const isReplaced = (header: BatchHeader, rules: CleanRules): boolean =>
 /**
  * Selects the records of a batch that survive. Returns `all` if the batch is unchanged, and null if nothing survives.
  */
-export function sift(
+export function filterBatch(
   header: BatchHeader,
   records: Records,
   rules: CleanRules,
-  transactions: Transactions,
+  transactions: CompactionTransactions,
 ): Kept | 'all' | null {
   try {
     return isControl(header) ? siftMarker(header, records, rules, transactions) : siftRecords(header, records, rules)
@@ -181,7 +181,7 @@ function siftMarker(
   header: BatchHeader,
   records: Records,
   { nowMs, deleteRetentionMs, keepsExpired }: CleanRules,
-  transactions: Transactions,
+  transactions: CompactionTransactions,
 ): Kept | 'all' | null {
   if (!transactions.isNeedless(header, markerKey(records))) return 'all'
   const horizonMs = horizonOf(header)

@@ -7,9 +7,9 @@ import { invariant } from '../../base/invariant.ts'
 import type { FilePiece, SealedFile } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { DiskFile } from '../../io/disk.ts'
-import { restPerLightWork, turnsOf } from '../background-pace.ts'
+import { backgroundIoOf, restPerLightWork } from '../background-pace.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SegmentCopy } from '../segment-copy.ts'
+import type { SegmentReplica } from '../segment-copy.ts'
 
 const readBytes = 2 << 20
 /**
@@ -23,7 +23,7 @@ const readBytesBesideWriters = 512 << 10
  */
 const scannedBytesMin = 32 << 20
 
-export interface Feeding {
+export interface FeedContext {
   readonly log: PartitionLog
   /** Throws if the work has been cancelled. */
   readonly check: () => void
@@ -56,7 +56,7 @@ export function feedMemory(
 export async function feedFrom(
   stretches: AsyncIterable<Buffer>,
   file: SealedFile,
-  { check, memory }: Feeding,
+  { check, memory }: FeedContext,
   take: (piece: FilePiece) => Promise<boolean>,
 ): Promise<void> {
   const [pages] = memory.pieces
@@ -74,15 +74,15 @@ export async function feedFrom(
 
 /** Passes pieces to `take` until the file ends or `take` resolves to false. */
 export async function feed(
-  copy: SegmentCopy,
-  { log, check, memory }: Feeding,
+  copy: SegmentReplica,
+  { log, check, memory }: FeedContext,
   take: (piece: FilePiece) => Promise<boolean>,
 ): Promise<void> {
   const { base, end, leaderEpoch, bytes, logPath: path } = copy
   invariant(end !== null && copy.isFlushed, 'only sealed segments are compacted')
   const file = { path, base, end, leaderEpoch, bytes }
   const read = async (position: number, turn: number): Promise<Buffer> => {
-    const turns = turnsOf(log.store)
+    const turns = backgroundIoOf(log.store)
     const pages = (memory.pieces[turn % 2] as Buffer).subarray(
       0,
       turns.isAnybodyWriting ? readBytesBesideWriters : readBytes,

@@ -1,6 +1,6 @@
 /**
  * Splits the pieces of sealed segment files into whole batches, and verifies each batch's checksum, offset and leader
- * epoch. One `FileBatches` handles several files in sequence and reuses its buffer for all of them.
+ * epoch. One `SegmentBatchReader` handles several files in sequence and reuses its buffer for all of them.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -14,7 +14,7 @@ import {
 } from '../../wire/record-batch.ts'
 import { endOf } from '../read.ts'
 
-export class FileBatches {
+export class SegmentBatchReader {
   #bytes = Buffer.alloc(0)
   /** Where the batch that `next` found begins in `bytes`, and where it ends. */
   #at = 0

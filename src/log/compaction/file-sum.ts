@@ -4,12 +4,12 @@
  */
 import type { Compute } from '../../io/compute.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SegmentCopy } from '../segment-copy.ts'
+import type { SegmentReplica } from '../segment-copy.ts'
 import { feed, feedMemory } from './feed.ts'
 
 /** Returns the file's length, and its checksum as seal files and the segment chain record it. */
 export async function sumOfFile(
-  copy: SegmentCopy,
+  copy: SegmentReplica,
   log: PartitionLog,
   compute: Pick<Compute, 'fileSum' | 'sharedPages'>,
   /** Called before each piece. Throws if the work has been cancelled. */

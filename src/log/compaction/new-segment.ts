@@ -3,7 +3,7 @@
  * counts as a segment only after it is renamed to its final name. A start removes leftover temporary files.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
-import { pieceBytes, turnsOf } from '../background-pace.ts'
+import { backgroundIoOf, pieceBytes } from '../background-pace.ts'
 import type { LogStore } from '../log-store.ts'
 import { segmentPath } from '../paths.ts'
 import { replaceFile, syncFolder } from '../whole-file.ts'
@@ -38,7 +38,7 @@ export class NewSegmentFile {
   }
 
   async #write(bytes: Buffer): Promise<void> {
-    const turns = turnsOf(this.#store)
+    const turns = backgroundIoOf(this.#store)
     for (let from = 0; from < bytes.length; ) {
       const piece = bytes.subarray(from, turns.isAnybodyWriting ? from + pieceBytes : bytes.length)
       await turns.take(() => this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes))

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
-import { NewestOffsets } from './newest-offsets.ts'
+import { NewestOffsetBitmap } from './newest-offsets.ts'
 
 test('it knows the offsets that were added, and the last of them in any stretch, also beyond 2^32', () => {
   const [first, count] = [2 ** 40 + 5, 200]
   const distance = fc.nat(count - 1)
   const property = fc.property(fc.uniqueArray(distance, { maxLength: 20 }), distance, distance, (added, a, b) => {
-    const newest = new NewestOffsets(first, first + count)
+    const newest = new NewestOffsetBitmap(first, first + count)
     for (const one of added) newest.add(one)
     const [from, to] = [Math.min(a, b), Math.max(a, b) + 1]
     const within = added.filter(one => from <= one && one < to)

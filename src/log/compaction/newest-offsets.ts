@@ -2,7 +2,7 @@
  * A bitmap over the offsets of the first pass, with a bit set for the newest record of each key. With it, the second
  * pass needs no key lookups for these offsets, and does not decode batches of which nothing survives.
  */
-export class NewestOffsets {
+export class NewestOffsetBitmap {
   readonly #from: number
   readonly #to: number
   readonly #bits: Int32Array
@@ -11,7 +11,7 @@ export class NewestOffsets {
   constructor(from: number, to: number) {
     this.#from = from
     this.#to = to
-    this.#bits = new Int32Array(NewestOffsets.bytesFor(to - from) / 4)
+    this.#bits = new Int32Array(NewestOffsetBitmap.bytesFor(to - from) / 4)
   }
 
   static bytesFor(offsets: number): number {

@@ -11,7 +11,7 @@
  * index.
  */
 import { invariant } from '../../base/invariant.ts'
-import { NewestOffsets } from './newest-offsets.ts'
+import { NewestOffsetBitmap } from './newest-offsets.ts'
 
 /** A slot has three words of digest, then the offset's distance from the map's first offset, plus 1. */
 const slotWords = 4
@@ -117,10 +117,10 @@ export class OffsetMap {
    * Returns a bitmap of all offsets in the map, which must be below `to`. Returns null if the bitmap would exceed
    * `bytesMax`.
    */
-  newestOffsets(to: number, bytesMax: number): NewestOffsets | null {
+  newestOffsets(to: number, bytesMax: number): NewestOffsetBitmap | null {
     const count = to - this.#from
-    if (count > distanceMax || NewestOffsets.bytesFor(count) > bytesMax) return null
-    const newest = new NewestOffsets(this.#from, to)
+    if (count > distanceMax || NewestOffsetBitmap.bytesFor(count) > bytesMax) return null
+    const newest = new NewestOffsetBitmap(this.#from, to)
     const words = this.#words
     for (let at = 3; at < words.length; at += slotWords)
       if (words[at] !== 0) newest.add(((words[at] as number) >>> 0) - 1)

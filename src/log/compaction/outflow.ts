@@ -3,7 +3,7 @@
  * are reused, because allocating one for each chunk makes both threads collect garbage, which delays producers.
  */
 
-export class Outflow {
+export class SegmentOutputBuffer {
   /** The bytes that `take` has not yet returned are in `[0, untakenBytes)`. */
   bytes = Buffer.alloc(0)
   untakenBytes = 0

@@ -5,7 +5,7 @@
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { WireWriter } from '../../wire/writer.ts'
 
-export class RecordWalk {
+export class RecordIterator {
   #bytes: Buffer
   #at: number
   #to: number

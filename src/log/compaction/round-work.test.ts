@@ -11,8 +11,8 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { type BatchHeader, batchCrcMatches, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
 import { endOf } from '../read.ts'
-import { unfold } from './clean-batch.ts'
-import { Round as CompactionRound, Sum } from './round-work.ts'
+import { decompressRecords } from './clean-batch.ts'
+import { CompactionRound, RunningChecksum } from './round-work.ts'
 import { isControl } from './transactions.ts'
 
 const epoch = 3 as LeaderEpoch
@@ -173,7 +173,7 @@ function recordsOf(batches: readonly WholeBatch[]) {
 }
 
 function plainOf({ header, bytes }: WholeBatch): Buffer {
-  const records = unfold(header, bytes, 0, { compress, decompress })
+  const records = decompressRecords(header, bytes, 0, { compress, decompress })
   assert.ok(records !== null)
   return records.bytes.subarray(records.from, records.to)
 }
@@ -357,7 +357,7 @@ test('a file that is damaged anywhere is refused, and one that is cut', () => {
   const [only] = segmentsOf(before, 3)
   assert.ok(only !== undefined)
   const take = (bytes: Buffer) => {
-    const work = new Sum()
+    const work = new RunningChecksum()
     for (const piece of piecesOf({ file: only.file, bytes }, 50)) work.add(piece)
   }
   take(only.bytes)
@@ -367,7 +367,7 @@ test('a file that is damaged anywhere is refused, and one that is cut', () => {
     assert.throws(() => take(bytes), { code: 'CORRUPT' }, `a flipped bit at ${at}`)
   }
   const shorter = { ...only.file, bytes: only.file.bytes - 1 }
-  assert.throws(() => new Sum().add({ file: shorter, position: 0, bytes: only.bytes.subarray(0, -1) }), {
+  assert.throws(() => new RunningChecksum().add({ file: shorter, position: 0, bytes: only.bytes.subarray(0, -1) }), {
     code: 'CORRUPT',
   })
 })

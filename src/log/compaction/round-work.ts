@@ -10,11 +10,11 @@ import { invariant } from '../../base/invariant.ts'
 import type {
   FilePiece,
   FileSum,
-  Gone,
   LastOfProducer,
   NewSegmentEnd,
   NewSegmentStart,
   Remote,
+  RemovedRecords,
   RoundStart,
   RoundWork,
 } from '../../io/compaction.ts'
@@ -22,12 +22,20 @@ import type { Compute } from '../../io/compute.ts'
 import { type BatchHeader, batchUnsummedBytes } from '../../wire/record-batch.ts'
 import { pieceBytes } from '../background-pace.ts'
 import { endOf } from '../read.ts'
-import { type CleanRules, type Codecs, isReplaced, mapKeys, markerKey, sift, unfold } from './clean-batch.ts'
-import { FileBatches } from './file-batches.ts'
+import {
+  type CleanRules,
+  type Codecs,
+  decompressRecords,
+  filterBatch,
+  isReplaced,
+  mapKeys,
+  markerKey,
+} from './clean-batch.ts'
+import { SegmentBatchReader } from './file-batches.ts'
 import { OffsetMap } from './offset-map.ts'
-import { Outflow } from './outflow.ts'
-import { type Inherited, SegmentDraft } from './segment-draft.ts'
-import { isControl, Transactions } from './transactions.ts'
+import { SegmentOutputBuffer } from './outflow.ts'
+import { CompactedSegmentBuilder, type Inherited } from './segment-draft.ts'
+import { CompactionTransactions, isControl } from './transactions.ts'
 
 const nothing = Buffer.alloc(0)
 /**
@@ -36,18 +44,18 @@ const nothing = Buffer.alloc(0)
  */
 const newestShare = 1 / 4
 
-export class Round implements RoundWork<Inherited> {
+export class CompactionRound implements RoundWork<Inherited> {
   readonly #start: RoundStart
   readonly #codecs: Codecs
-  readonly #batches = new FileBatches()
-  readonly #out = new Outflow()
+  readonly #batches = new SegmentBatchReader()
+  readonly #out = new SegmentOutputBuffer()
   readonly #map: OffsetMap
   readonly #producers: ReadonlyMap<number, LastOfProducer>
   /** True if the first pass met a malformed batch. Offsets alone then cannot show which of its records survive. */
   #hasOdd = false
-  #transactions: Transactions
+  #transactions: CompactionTransactions
   #rules: CleanRules | null = null
-  #draft: SegmentDraft | null = null
+  #draft: CompactedSegmentBuilder | null = null
   #gone = { records: 0, bytes: 0 }
   #isChanged = false
 
@@ -56,7 +64,7 @@ export class Round implements RoundWork<Inherited> {
     this.#codecs = codecs
     this.#map = new OffsetMap(start.records, start.mapBytesMax, start.secret, start.dirtyFrom)
     this.#producers = new Map(start.producers.map(producer => [producer.producerId, producer]))
-    this.#transactions = new Transactions(start.abortedInDirty)
+    this.#transactions = new CompactionTransactions(start.abortedInDirty)
   }
 
   noteKeys(piece: FilePiece): Offset | null {
@@ -67,7 +75,7 @@ export class Round implements RoundWork<Inherited> {
     for (let header = batches.next(); header !== null; header = batches.next()) {
       if (header.recordCount === 0 || endOf(header) <= from) continue
       if (!isControl(header) && transactions.isAborted(header)) continue
-      const records = unfold(header, batches.bytes, batches.at, this.#codecs)
+      const records = decompressRecords(header, batches.bytes, batches.at, this.#codecs)
       this.#hasOdd ||= records === null
       if (records === null) continue
       if (isControl(header)) transactions.isNeedless(header, markerKey(records))
@@ -84,11 +92,11 @@ export class Round implements RoundWork<Inherited> {
     const { nowMs, deleteRetentionMs, keepsExpired = false, aborted, mapBytesMax } = this.#start
     const newest = this.#hasOdd ? null : this.#map.newestOffsets(mappedEnd, mapBytesMax * newestShare)
     this.#rules = { map: this.#map, newest, mappedEnd, nowMs, deleteRetentionMs, keepsExpired }
-    this.#transactions = new Transactions(aborted)
+    this.#transactions = new CompactionTransactions(aborted)
   }
 
   startSegment(segment: NewSegmentStart): void {
-    this.#draft = new SegmentDraft(segment, this.#out)
+    this.#draft = new CompactedSegmentBuilder(segment, this.#out)
     this.#gone = { records: 0, bytes: 0 }
     this.#isChanged = false
   }
@@ -102,7 +110,7 @@ export class Round implements RoundWork<Inherited> {
     return this.#out.untakenBytes < pieceBytes ? nothing : this.#out.take()
   }
 
-  #clean(header: BatchHeader, draft: SegmentDraft): void {
+  #clean(header: BatchHeader, draft: CompactedSegmentBuilder): void {
     const { bytes, at } = this.#batches
     const kept = this.#sift(header, bytes, at) ?? (this.#mustStay(header) ? 'all' : null)
     const before = draft.bytes
@@ -118,14 +126,14 @@ export class Round implements RoundWork<Inherited> {
     this.#gone.bytes += header.bytes - (draft.bytes - before)
   }
 
-  #sift(header: BatchHeader, bytes: Buffer, at: number): ReturnType<typeof sift> {
+  #sift(header: BatchHeader, bytes: Buffer, at: number): ReturnType<typeof filterBatch> {
     const rules = this.#rules
     invariant(rules !== null, 'the first pass is over')
     // Track empty batches too, because a transaction's marker stays as long as any of its batches does.
     if (!isControl(header) && (this.#transactions.isAborted(header) || isReplaced(header, rules))) return null
     if (header.recordCount === 0) return null
-    const records = unfold(header, bytes, at, this.#codecs)
-    return records === null ? 'all' : sift(header, records, rules, this.#transactions)
+    const records = decompressRecords(header, bytes, at, this.#codecs)
+    return records === null ? 'all' : filterBatch(header, records, rules, this.#transactions)
   }
 
   #mustStay(header: BatchHeader): boolean {
@@ -148,14 +156,14 @@ export class Round implements RoundWork<Inherited> {
     const draft = this.#draft
     invariant(draft !== null, 'a segment has begun')
     this.#draft = null
-    const gone: Gone | null = this.#isChanged ? this.#gone : null
+    const gone: RemovedRecords | null = this.#isChanged ? this.#gone : null
     const end = draft.finish(inherited)
     return { ...end, rest: this.#out.take(), gone }
   }
 }
 
-export class Sum implements FileSum {
-  readonly #batches = new FileBatches()
+export class RunningChecksum implements FileSum {
+  readonly #batches = new SegmentBatchReader()
   #bytes = 0
   #checksum = 0
 
@@ -180,8 +188,8 @@ export function compactionInPlace(
 ): Pick<Compute, 'compaction' | 'fileSum'> {
   return {
     compaction: <I>(start: RoundStart) =>
-      remoteInPlace(new Round(start, codecs), later) as unknown as Remote<RoundWork<I>>,
-    fileSum: () => remoteInPlace(new Sum(), later),
+      remoteInPlace(new CompactionRound(start, codecs), later) as unknown as Remote<RoundWork<I>>,
+    fileSum: () => remoteInPlace(new RunningChecksum(), later),
   }
 }
 

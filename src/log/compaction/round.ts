@@ -11,23 +11,23 @@ import { mayDeleteByAge } from '../../io/clock.ts'
 import type {
   AbortedTransaction,
   FilePiece,
-  Gone,
   LastOfProducer,
   NewSegmentEnd,
   Remote,
+  RemovedRecords,
   RoundWork,
 } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
-import { turnsOf } from '../background-pace.ts'
+import { backgroundIoOf } from '../background-pace.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SealBody } from '../seal-file.ts'
-import type { SegmentCopy } from '../segment-copy.ts'
-import { type Feeding, feed, feedFrom, feedMemory } from './feed.ts'
+import type { SegmentReplica } from '../segment-copy.ts'
+import { type FeedContext, feed, feedFrom, feedMemory } from './feed.ts'
 import { type NewSegment, NewSegmentFile } from './new-segment.ts'
 import { groupsOf, type Plan, type SealedSegment } from './plan.ts'
 import type { Inherited } from './segment-draft.ts'
 
-export interface RoundParts {
+export interface RoundDeps {
   readonly log: PartitionLog
   readonly compute: Compute
   /** Memory limit of the map from keys to their newest offsets. */
@@ -43,7 +43,7 @@ export interface RoundParts {
   /** An id for a segment that is about to be written. */
   readonly takeId: () => Promise<SegmentId>
   /** Swaps the new segment in for the old ones. Returns false if the swap did not happen, which ends the round. */
-  readonly replace: (made: Made) => Promise<boolean>
+  readonly replace: (made: CompactedSegment) => Promise<boolean>
   /** Removes the files of a new segment that will not be used. */
   readonly discard: (segment: Pick<NewSegment, 'id' | 'base'>) => Promise<void>
   /** Null if all segments of the plan are on disk. */
@@ -58,21 +58,21 @@ export interface RoundStore {
   /** Starts a new segment in the object store. `end` is always called afterwards. */
   begin(group: readonly SealedSegment[]): {
     add(batches: Uint8Array): Promise<void>
-    /** Like `RoundParts.replace`. */
+    /** Like `RoundDeps.replace`. */
     replace(cleanedTo: Offset): Promise<boolean>
     end(): Promise<void>
   }
 }
 
 /** A compacted segment that replaces the segments in `old`. */
-export interface Made extends NewSegment, Pick<NewSegmentEnd, 'bytes' | 'maxTimestamp' | 'checksum'> {
+export interface CompactedSegment extends NewSegment, Pick<NewSegmentEnd, 'bytes' | 'maxTimestamp' | 'checksum'> {
   readonly old: readonly SegmentId[]
-  readonly gone: Gone
+  readonly gone: RemovedRecords
   readonly cleanedTo: Offset
 }
 
 /** Runs the round, and returns how many segments it replaced and how many records and bytes it removed. */
-export async function runRound(plan: Plan, parts: RoundParts): Promise<Gone & { segments: number }> {
+export async function runRound(plan: Plan, parts: RoundDeps): Promise<RemovedRecords & { segments: number }> {
   const { log, compute, producers, deleteRetentionMs, mapBytesMax, check } = parts
   const { clock, random } = log.store.io
   const { segments, dirtyFrom, newest } = plan
@@ -115,7 +115,7 @@ async function mapNewest(
   work: Remote<RoundWork<Inherited>>,
   feeding: Sources,
 ): Promise<Offset> {
-  const turns = turnsOf(feeding.log.store)
+  const turns = backgroundIoOf(feeding.log.store)
   let full: Offset | null = null
   for (const segment of dirty) {
     await feedSegment(segment, feeding, async piece => {
@@ -127,7 +127,7 @@ async function mapNewest(
   return dirty.at(-1)?.end as Offset
 }
 
-interface Sources extends Feeding {
+interface Sources extends FeedContext {
   readonly store: RoundStore | null
 }
 
@@ -147,7 +147,7 @@ function storeOf({ store }: Sources): RoundStore {
   return store
 }
 
-interface Making {
+interface CleanContext {
   readonly work: Remote<RoundWork<Inherited>>
   readonly feeding: Sources
   readonly mappedEnd: Offset
@@ -155,9 +155,9 @@ interface Making {
 
 async function cleanAll(
   { segments, newest }: Plan,
-  making: Making,
-  parts: RoundParts,
-): Promise<Gone & { segments: number }> {
+  making: CleanContext,
+  parts: RoundDeps,
+): Promise<RemovedRecords & { segments: number }> {
   const total = { segments: 0, records: 0, bytes: 0 }
   const reached = segments.filter(({ base }) => base < making.mappedEnd)
   const groups = groupsOf(
@@ -177,15 +177,23 @@ async function cleanAll(
   return total
 }
 
-type Replaced = Gone | 'clean' | 'refused'
+type Replaced = RemovedRecords | 'clean' | 'refused'
 
-async function replaceOnDisk(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Replaced> {
+async function replaceOnDisk(
+  group: readonly SealedSegment[],
+  making: CleanContext,
+  parts: RoundDeps,
+): Promise<Replaced> {
   const made = await makeOne(group, making, parts)
   if (made === null) return 'clean'
   return (await parts.replace(made)) ? made.gone : 'refused'
 }
 
-async function replaceInStore(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Replaced> {
+async function replaceInStore(
+  group: readonly SealedSegment[],
+  making: CleanContext,
+  parts: RoundDeps,
+): Promise<Replaced> {
   const { base, leaderEpoch } = group[0] as SealedSegment
   const { end } = group.at(-1) as SealedSegment
   const target = storeOf(making.feeding).begin(group)
@@ -207,18 +215,18 @@ async function replaceInStore(group: readonly SealedSegment[], making: Making, p
 async function cleanInto(
   target: { add(bytes: Uint8Array): Promise<void> },
   group: readonly SealedSegment[],
-  { work, feeding }: Making,
+  { work, feeding }: CleanContext,
 ): Promise<void> {
   for (const segment of group) {
     await feedSegment(segment, feeding, async piece => {
-      const bytes = await turnsOf(feeding.log.store).think(() => work.clean(piece))
+      const bytes = await backgroundIoOf(feeding.log.store).think(() => work.clean(piece))
       if (bytes.length > 0) await target.add(bytes)
       return true
     })
   }
 }
 
-const nothingGone: Gone = { records: 0, bytes: 0 }
+const nothingGone: RemovedRecords = { records: 0, bytes: 0 }
 
 const isCleanAlone = (group: readonly SealedSegment[]) =>
   group.length === 1 && group.every(({ cleanedTo, end }) => cleanedTo >= end)
@@ -227,7 +235,11 @@ const isCleanAlone = (group: readonly SealedSegment[]) =>
  * Writes the compacted segment for a group. Returns null if the group is a single segment that is already clean and
  * unchanged.
  */
-async function makeOne(group: readonly SealedSegment[], making: Making, parts: RoundParts): Promise<Made | null> {
+async function makeOne(
+  group: readonly SealedSegment[],
+  making: CleanContext,
+  parts: RoundDeps,
+): Promise<CompactedSegment | null> {
   const { log, indexIntervalBytes } = parts
   const [first, last] = [group[0], group.at(-1)]
   invariant(first !== undefined && last !== undefined, 'a group has a segment')
@@ -263,7 +275,7 @@ async function makeOne(group: readonly SealedSegment[], making: Making, parts: R
 /**
  * Collects the state that the new seal file inherits from the old segments' seal files, as far as those are readable.
  */
-async function inheritedBy(copies: readonly SegmentCopy[], cleanedTo: Offset): Promise<Inherited> {
+async function inheritedBy(copies: readonly SegmentReplica[], cleanedTo: Offset): Promise<Inherited> {
   const seals = await Promise.all(copies.map(sealOf))
   const [oldest, newest] = [seals[0], seals.at(-1)]
   return {
@@ -289,7 +301,7 @@ async function recordsIn(log: PartitionLog, segments: readonly SealedSegment[]):
  * Returns null if the seal file is missing or corrupt. The segment then counts as never compacted, and the next round
  * writes a new seal file.
  */
-export async function sealOf(copy: SegmentCopy): Promise<SealBody | null> {
+export async function sealOf(copy: SegmentReplica): Promise<SealBody | null> {
   try {
     return (await copy.seal()).body
   } catch (error) {
@@ -298,11 +310,11 @@ export async function sealOf(copy: SegmentCopy): Promise<SealBody | null> {
   }
 }
 
-function copyOf(log: PartitionLog, { id }: SealedSegment): SegmentCopy {
+function copyOf(log: PartitionLog, { id }: SealedSegment): SegmentReplica {
   const copy = log.copies.find(one => one.id === id)
-  if (copy === undefined) throw new Unwanted()
+  if (copy === undefined) throw new SegmentDeleted()
   return copy
 }
 
 /** Not a failure: the segment was deleted meanwhile, with its topic or by retention. */
-export class Unwanted extends Error {}
+export class SegmentDeleted extends Error {}

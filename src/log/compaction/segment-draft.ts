@@ -23,7 +23,7 @@ import { endOf } from '../read.ts'
 import { encodeSealFile, type SealBody } from '../seal-file.ts'
 import { SegmentIndex } from '../segment-index.ts'
 import type { Codecs, Kept } from './clean-batch.ts'
-import type { Outflow } from './outflow.ts'
+import type { SegmentOutputBuffer } from './outflow.ts'
 
 /** The state that a compacted segment inherits from the seal files of its source segments. */
 export type Inherited = Pick<
@@ -36,10 +36,10 @@ const keptAttributes = logAppendTimeBit | transactionalBit | controlBit
 /** Header fields of an empty batch that only fills a gap. */
 const nobodys = { attributes: 0, producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
-export class SegmentDraft {
+export class CompactedSegmentBuilder {
   readonly #segment: NewSegmentStart
   readonly #index: SegmentIndex
-  readonly #out: Outflow
+  readonly #out: SegmentOutputBuffer
   #bytes = 0
   #records = 0
   #checksum = 0
@@ -48,7 +48,7 @@ export class SegmentDraft {
   /** The offset at which the next batch must begin. */
   #end: Offset
 
-  constructor(segment: NewSegmentStart, out: Outflow) {
+  constructor(segment: NewSegmentStart, out: SegmentOutputBuffer) {
     this.#out = out
     this.#segment = segment
     this.#index = new SegmentIndex(segment.base, segment.indexIntervalBytes)

@@ -4,12 +4,20 @@ import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { appendToCopy, cutCopy, dropCopy, fenceCopy, learnOfCopy, openCopy, sealCopy } from '../copies.ts'
+import {
+  appendToReplica,
+  dropReplica,
+  fenceReplica,
+  openReplica,
+  sealReplica,
+  truncateReplica,
+  updateReplica,
+} from '../copies.ts'
 import type { LogEvent, LogStore, LogStoreSettings } from '../log-store.ts'
 import { PartitionLog } from '../partition-log.ts'
 import { folderOfPartition } from '../paths.ts'
 import { noTransaction, type ProducerState } from '../producers.ts'
-import type { SegmentCopy } from '../segment-copy.ts'
+import type { SegmentReplica } from '../segment-copy.ts'
 import { rest, until } from './journal.ts'
 import { type OpenStore, openStore, smallStore, type TestBatch, testBatch, topicId } from './log.ts'
 
@@ -79,21 +87,26 @@ export class Copies {
     return this.#opened.reports.filter(({ event }) => event === 'damage')
   }
 
-  copy(id: number): SegmentCopy {
+  copy(id: number): SegmentReplica {
     const found = this.log.copies.find(segment => segment.id === id)
     assert.ok(found, `there is a copy of segment ${id}`)
     return found
   }
 
-  begin(id: number, base = 0, producers: readonly ProducerState[] | null = [producer], leaderEpoch = 3): SegmentCopy {
+  begin(
+    id: number,
+    base = 0,
+    producers: readonly ProducerState[] | null = [producer],
+    leaderEpoch = 3,
+  ): SegmentReplica {
     const epochs = { epoch: id, leaderEpoch: leaderEpoch as LeaderEpoch }
     const copy = { id: id as SegmentId, base: base as Offset, ...epochs, producers }
-    return openCopy(this.log, copy, this.#opened.writes.next())
+    return openReplica(this.log, copy, this.#opened.writes.next())
   }
 
-  append(segment: SegmentCopy, batch: TestBatch = testBatch(), onDurable = () => {}): void {
+  append(segment: SegmentReplica, batch: TestBatch = testBatch(), onDurable = () => {}): void {
     const bytes = ropeOf(Buffer.from(batch.bytes))
-    appendToCopy(
+    appendToReplica(
       this.log,
       segment,
       { header: batch.header, bytes, base: segment.nextOffset },
@@ -101,37 +114,37 @@ export class Copies {
     )
   }
 
-  cut(segment: SegmentCopy, end: number): void {
-    cutCopy(this.log, segment, end as Offset, this.#opened.writes.next())
+  cut(segment: SegmentReplica, end: number): void {
+    truncateReplica(this.log, segment, end as Offset, this.#opened.writes.next())
   }
 
-  fence(segment: SegmentCopy, epoch: number): void {
-    fenceCopy(this.log, segment, epoch, this.#opened.writes.next())
+  fence(segment: SegmentReplica, epoch: number): void {
+    fenceReplica(this.log, segment, epoch, this.#opened.writes.next())
   }
 
-  seal(segment: SegmentCopy): void {
-    sealCopy(this.log, segment, segment.nextOffset, this.#opened.writes.next())
+  seal(segment: SegmentReplica): void {
+    sealReplica(this.log, segment, segment.nextOffset, this.#opened.writes.next())
   }
 
-  learn(segment: SegmentCopy, epoch: number, producers: readonly ProducerState[]): void {
-    learnOfCopy(this.log, segment, { epoch, producers }, this.#opened.writes.next())
+  learn(segment: SegmentReplica, epoch: number, producers: readonly ProducerState[]): void {
+    updateReplica(this.log, segment, { epoch, producers }, this.#opened.writes.next())
   }
 
   /** Resolves when its files are gone. */
-  drop(segment: SegmentCopy): Promise<void> {
+  drop(segment: SegmentReplica): Promise<void> {
     return new Promise((resolve, reject) => {
-      dropCopy(this.log, segment, this.#opened.writes.next(), remove => void remove().then(resolve, reject))
+      dropReplica(this.log, segment, this.#opened.writes.next(), remove => void remove().then(resolve, reject))
     })
   }
 
   /** Its files go when `remove` is called. */
-  dropForLater(segment: SegmentCopy): Promise<() => Promise<void>> {
-    return new Promise(resolve => dropCopy(this.log, segment, this.#opened.writes.next(), resolve))
+  dropForLater(segment: SegmentReplica): Promise<() => Promise<void>> {
+    return new Promise(resolve => dropReplica(this.log, segment, this.#opened.writes.next(), resolve))
   }
 
   /** The process ends before its files go. */
-  dropInPart(segment: SegmentCopy): void {
-    dropCopy(this.log, segment, this.#opened.writes.next(), () => {})
+  dropInPart(segment: SegmentReplica): void {
+    dropReplica(this.log, segment, this.#opened.writes.next(), () => {})
   }
 
   async settled(): Promise<void> {
@@ -155,7 +168,7 @@ export class Copies {
     flusher.kick = kick
   }
 
-  async offsets(segment: SegmentCopy): Promise<number[]> {
+  async offsets(segment: SegmentReplica): Promise<number[]> {
     const found: number[] = []
     for (let from = segment.base as number; from < segment.nextOffset; ) {
       const request = { from: from as Offset, bytesMax: 1 << 20, minOne: true }

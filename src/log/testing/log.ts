@@ -11,14 +11,14 @@ import { MemoryDisk, type MemoryDiskOptions } from '../../sim/testing/disk.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { type BatchHeader, readBatchHeader } from '../../wire/record-batch.ts'
 import type { CachedBatch } from '../batches-in-memory.ts'
-import { appendToCopy, dropCopy, openCopy, sealCopy } from '../copies.ts'
+import { appendToReplica, dropReplica, openReplica, sealReplica } from '../copies.ts'
 import { type LogEvent, LogStore, type LogStoreSettings } from '../log-store.ts'
 import { PartitionLog, type ReadRequest } from '../partition-log.ts'
 import { folderOfPartition } from '../paths.ts'
 import { checkBatch, tableOf, type Verdict } from '../producers.ts'
 import type { SegmentRead } from '../read.ts'
-import type { CopyRecord, SegmentCopy } from '../segment-copy.ts'
-import { WriteOrder } from '../write-order.ts'
+import type { ReplicaRecord, SegmentReplica } from '../segment-copy.ts'
+import { DurableWriteTracker } from '../write-order.ts'
 import { identity, seededRandom, turn, until } from './journal.ts'
 
 export const topicId = '11112222333344445555666677778888' as TopicId
@@ -43,7 +43,7 @@ export const smallStore: LogStoreSettings = {
 
 /** What the metadata knows of a partition. */
 export class Chain {
-  records: CopyRecord[]
+  records: ReplicaRecord[]
   logStartOffset = 0 as Offset
   #nextId: number
 
@@ -53,9 +53,9 @@ export class Chain {
   }
 
   /** Ends the open segment and opens the next. */
-  roll(active: { nextOffset: Offset; bytes: number; maxTimestamp: number }): CopyRecord {
+  roll(active: { nextOffset: Offset; bytes: number; maxTimestamp: number }): ReplicaRecord {
     const { nextOffset: end, bytes, maxTimestamp } = active
-    const sealed = { ...(this.records.at(-1) as CopyRecord), end, state: 'sealed' as const, bytes, maxTimestamp }
+    const sealed = { ...(this.records.at(-1) as ReplicaRecord), end, state: 'sealed' as const, bytes, maxTimestamp }
     const next = openRecord(this.#nextId++, end)
     this.records = [...this.records.slice(0, -1), sealed, next]
     return next
@@ -74,7 +74,7 @@ export class Chain {
   }
 }
 
-function openRecord(id: number, base: number): CopyRecord {
+function openRecord(id: number, base: number): ReplicaRecord {
   return {
     id: id as SegmentId,
     base: base as Offset,
@@ -99,12 +99,12 @@ function openRecord(id: number, base: number): CopyRecord {
 
 /** Numbers the writes to one disk's logs, and hears which are durable. */
 export class TestWrites {
-  readonly order: WriteOrder
+  readonly order: DurableWriteTracker
   #count = 0
   readonly #waiting: { readonly write: number; readonly done: () => void }[] = []
 
   constructor(store: LogStore) {
-    this.order = new WriteOrder(
+    this.order = new DurableWriteTracker(
       write => this.#settle(write),
       ({ write }) => this.#settle(write),
     )
@@ -248,7 +248,7 @@ export class TestPartition {
     return this.open.progress.suspect
   }
 
-  get open(): SegmentCopy {
+  get open(): SegmentReplica {
     const segment = this.log.copies.at(-1)
     assert.ok(segment !== undefined && segment.end === null)
     return segment
@@ -261,7 +261,7 @@ export class TestPartition {
       if (!open.isDropped) this.log.advanceTo(appended.end)
       onAcknowledged()
     })
-    const appended = appendToCopy(this.log, open, batch, write)
+    const appended = appendToReplica(this.log, open, batch, write)
     return appended
   }
 
@@ -279,15 +279,15 @@ export class TestPartition {
     const { open } = this
     const { id, base, leaderEpoch } = this.chain.roll(open)
     const producers = this.log.producersOf(open)
-    sealCopy(this.log, open, base, this.#writes.next())
-    openCopy(this.log, { id, base, epoch: 1, leaderEpoch, producers }, this.#writes.next())
+    sealReplica(this.log, open, base, this.#writes.next())
+    openReplica(this.log, { id, base, epoch: 1, leaderEpoch, producers }, this.#writes.next())
   }
 
   /** Gives up copies, and resolves when their files are gone. */
-  async drop(segments: readonly SegmentCopy[]): Promise<void> {
+  async drop(segments: readonly SegmentReplica[]): Promise<void> {
     const dropped = segments.map(segment => {
       const { promise, resolve, reject } = Promise.withResolvers<void>()
-      dropCopy(this.log, segment, this.#writes.next(), remove => void remove().then(resolve, reject))
+      dropReplica(this.log, segment, this.#writes.next(), remove => void remove().then(resolve, reject))
       return promise
     })
     await Promise.all(dropped)

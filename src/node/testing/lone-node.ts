@@ -8,7 +8,7 @@ import { DiskImage, type DiskRecord } from '../../sim/cores/image.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { Node } from '../node.ts'
 import type { PeerMessage } from '../peer-messages.ts'
-import type { BootIdentity, NodeHooks, NodeSettings, NodeStart, NodeStore } from '../ports.ts'
+import type { IncarnationIdentity, NodeHooks, NodeSettings, NodeStart, NodeStore } from '../ports.ts'
 
 export const testSettings: NodeSettings = {
   raft: {
@@ -32,7 +32,12 @@ export const testSettings: NodeSettings = {
   snapshotEntries: 0,
 }
 
-export const self: BootIdentity = { nodeId: 1 as NodeId, diskId: 'd1'.repeat(16) as DiskId, confirmed: 0, attempted: 0 }
+export const self: IncarnationIdentity = {
+  nodeId: 1 as NodeId,
+  diskId: 'd1'.repeat(16) as DiskId,
+  confirmed: 0,
+  attempted: 0,
+}
 export const topicId = '0a'.repeat(16) as TopicId
 
 export interface Sent {

@@ -3,7 +3,7 @@
 import type { DiskId, LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../../base/ids.ts'
 import { ropeFrom } from '../../base/rope.ts'
 import fc from '../../base/testing/fast-check.ts'
-import type { Batch, ChainMessage, Standing, Unfit } from '../../chain/messages.ts'
+import type { Batch, ChainMessage, ReplicaCondition, Unfit } from '../../chain/messages.ts'
 import { batchOf } from '../../chain/payload.ts'
 import type { SealReason } from '../../chain/segment.ts'
 import type { Message as RaftMessage } from '../../raft/messages.ts'
@@ -105,7 +105,7 @@ const chainMessages: Fields<ChainMessage> = {
   fence: fc.record({ partition, ...ofSegment, segmentBase: offset }),
   fenceReply: fc.record({
     ...ofSegment,
-    standing: fc.oneof(fc.constant<Standing>('clean'), reason),
+    standing: fc.oneof(fc.constant<ReplicaCondition>('clean'), reason),
     end: offset,
     commit: offset,
   }),

@@ -12,7 +12,7 @@ import { offset, segmentId } from '../../cluster/record-tables.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { producerTable, toProducers } from '../../log/producer-table.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import { decodeSound } from '../../log/whole-file.ts'
+import { decodeOrThrowCorrupt } from '../../log/whole-file.ts'
 import { array, bool, int32, int64, message, struct, uint32 } from '../../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
 import { loadEnd } from '../directory.ts'
@@ -102,7 +102,7 @@ export function encodeSeal(clusterId: ClusterId, journal: Owner, number: number)
 export function decodeJournalObject(bytes: Buffer, key: string, journal: number, number: number): JournalObject {
   const { from, length, checksum } = readFooter(bytes, bytes.length, key).directory
   const record = bytes.subarray(from, from + length)
-  const directory = crc32c(record) === checksum ? decodeSound(journalDirectory, record, key, 0) : null
+  const directory = crc32c(record) === checksum ? decodeOrThrowCorrupt(journalDirectory, record, key, 0) : null
   if (directory?.crc !== crc32c(bytes.subarray(objectHeaderBytes, from)))
     throw new TidelogError('CORRUPT', `${key} does not match its checksums`)
   if (directory.journal !== journal || directory.number !== number)
@@ -117,5 +117,5 @@ export function decodeJournalObject(bytes: Buffer, key: string, journal: number,
 
 /** Reads `storedBelow` from the object's tail only. */
 export async function loadStoredBelow(store: Pick<ObjectStore, 'get'>, key: string): Promise<number> {
-  return decodeSound(journalDirectory, (await loadEnd(store, key)).directory, key, 0).storedBelow
+  return decodeOrThrowCorrupt(journalDirectory, (await loadEnd(store, key)).directory, key, 0).storedBelow
 }

@@ -15,7 +15,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
-import { keyPauseMs, patiently, type Sleep } from '../retry.ts'
+import { keyPauseMs, type Sleep, withFewRetries } from '../retry.ts'
 import { hasBody } from './shared-object.ts'
 
 /** The number of races: `thorough` before a store is first used, and `quick` at every later start. */
@@ -47,11 +47,11 @@ export interface FencingTrial {
  */
 export async function whyNotAtomic(trial: FencingTrial): Promise<string | null> {
   const { store, folder, sleep } = trial
-  const races: Race[] = []
+  const races: ConditionalPutRace[] = []
   let why: string | null = null
   try {
     while (why === null && races.length < trial.rounds) {
-      const race = new Race(trial, `${folder}race-${races.length}`)
+      const race = new ConditionalPutRace(trial, `${folder}race-${races.length}`)
       races.push(race)
       why = await race.run()
     }
@@ -65,7 +65,7 @@ export async function whyNotAtomic(trial: FencingTrial): Promise<string | null> 
 }
 
 /** Runs the test for a start that cannot work without journals, and throws if the store fails it. */
-export async function mustFence(
+export async function requireAtomicPuts(
   {
     clock,
     random,
@@ -92,14 +92,14 @@ export const fencingAdvice = 'use a store with conditional writes, which tidelog
  * Resolves to the keys that are left.
  */
 export async function removeSoonAfterPut(store: ObjectStore, keys: readonly string[], sleep: Sleep) {
-  const left = await patiently(() => store.remove(keys), sleep)
+  const left = await withFewRetries(() => store.remove(keys), sleep)
   if (left.length === 0) return left
   await sleep(keyPauseMs)
-  return patiently(() => store.remove(left), sleep)
+  return withFewRetries(() => store.remove(left), sleep)
 }
 
 /** One race of conditional puts to a key. Each put has a different one-byte body. */
-class Race {
+class ConditionalPutRace {
   readonly key: string
   /** True once a response has shown that the object exists. */
   isTaken = false
@@ -162,11 +162,11 @@ class Race {
     const { store, sleep } = this.#trial
     const [winner] = this.#winners
     if (winner !== undefined) {
-      const isKept = await patiently(() => hasBody(store, this.key, ropeOf(Buffer.of(winner))), sleep)
+      const isKept = await withFewRetries(() => hasBody(store, this.key, ropeOf(Buffer.of(winner))), sleep)
       return isKept ? null : 'a put that was refused replaced the object'
     }
     try {
-      await patiently(() => store.get(this.key, { last: 1 }), sleep)
+      await withFewRetries(() => store.get(this.key, { last: 1 }), sleep)
       return null
     } catch (error) {
       if (isStoreError(error) && error.code === 'STORE_MISSING') return 'none succeeded'

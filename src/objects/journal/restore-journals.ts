@@ -5,12 +5,12 @@
  * A journal on a volume that this node cannot see stays closed, and its partitions wait for a node that can.
  */
 import { TidelogError } from '../../base/errors.ts'
-import { sideBySide } from '../../base/side-by-side.ts'
-import { isArchived, isStored } from '../../chain/segment.ts'
+import { forEachConcurrently } from '../../base/side-by-side.ts'
+import { isArchived, isDiskless } from '../../chain/segment.ts'
 import { closeJournal, followJournals, takeIn } from '../../cluster/journal-changes.ts'
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
-import type { Taking } from '../restore-io.ts'
+import type { RestoreContext } from '../restore-io.ts'
 import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from './takeover.ts'
 
 /** Each concurrent takeover holds a part of its journal in memory. */
@@ -20,14 +20,14 @@ export const missingVolumeText = ({ store }: Journal): string =>
   `it is on the volume ${store}, which this node does not see; start a node with that volume as --journal-store, or with --accept-data-loss if the volume is lost for good`
 
 /** Takes over all journals. Modifies `state`, and opens no segment. */
-export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: Metadata): Promise<void> {
+export async function takeInJournals(io: Omit<RestoreContext, 'knownOutcomes'>, state: Metadata): Promise<void> {
   const { store, nowMs, warn } = io
   const onLoss = (what: string) => {
     const advice = 'put the object back, or start with --accept-data-loss to continue without its records'
     if (io.acceptDataLoss !== true) throw new TidelogError('CONFIG', `${what}; ${advice}`)
     warn(`${what}; acknowledged records are lost`)
   }
-  await sideBySide(takeoversMax, [...state.journals.records.values()], async journal => {
+  await forEachConcurrently(takeoversMax, [...state.journals.records.values()], async journal => {
     closeJournal(state, journal.id)
     const pending = pendingSegments(state, journal.id)
     if (pending.length === 0) return
@@ -54,5 +54,5 @@ export async function takeInJournals(io: Omit<Taking, 'knownOutcomes'>, state: M
  */
 function canWait(state: Metadata, { partition }: JournalSegment): boolean {
   const chain = state.partition(partition)?.chain ?? []
-  return chain.every(segment => isStored(segment) || isArchived(segment) || segment.state === 'deleting')
+  return chain.every(segment => isDiskless(segment) || isArchived(segment) || segment.state === 'deleting')
 }

@@ -10,7 +10,7 @@ import { type Rope, ropeFrom } from '../../base/rope.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import { offset, segmentId } from '../../cluster/record-tables.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import { decodeSound } from '../../log/whole-file.ts'
+import { decodeOrThrowCorrupt } from '../../log/whole-file.ts'
 import { array, type Body, int64, message, struct, uint32 } from '../../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
@@ -49,12 +49,12 @@ const sharedDirectory = message({
   },
 })
 
-export type Stretch = Body<typeof sharedDirectory>['stretches'][number]
+export type SharedRange = Body<typeof sharedDirectory>['stretches'][number]
 
 export interface SharedObject extends Encoded {
   readonly ref: ObjectRef
   readonly key: string
-  readonly stretches: readonly Stretch[]
+  readonly stretches: readonly SharedRange[]
 }
 
 /** Builds a shared object. It references the buffers that it is given until the object is no longer needed. */
@@ -63,7 +63,7 @@ export class SharedObjectWriter {
   readonly #journal: number
   readonly #name: ObjectName
   readonly #chunks: Buffer[] = []
-  readonly #stretches: Stretch[] = []
+  readonly #stretches: SharedRange[] = []
   /** Short chunks, which are concatenated so that a put does not write thousands of them. */
   #short: Buffer[] = []
   #size = 0
@@ -161,6 +161,6 @@ export async function hasBody(store: Pick<ObjectStore, 'get'>, key: string, body
   return false
 }
 
-export async function loadStretches(store: Pick<ObjectStore, 'get'>, key: string): Promise<readonly Stretch[]> {
-  return decodeSound(sharedDirectory, (await loadEnd(store, key)).directory, key, 0).stretches
+export async function loadSharedRanges(store: Pick<ObjectStore, 'get'>, key: string): Promise<readonly SharedRange[]> {
+  return decodeOrThrowCorrupt(sharedDirectory, (await loadEnd(store, key)).directory, key, 0).stretches
 }

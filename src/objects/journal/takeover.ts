@@ -10,7 +10,7 @@ import { joinCrc32c } from '../../base/crc32c.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { flattenRope } from '../../base/rope.ts'
-import { type ArchivedRange, isInJournal, type PartitionId, type Placement } from '../../chain/segment.ts'
+import { isInJournal, type PartitionId, type Placement, type UploadedRange } from '../../chain/segment.ts'
 import type { CommandOf } from '../../cluster/commands.ts'
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -19,7 +19,7 @@ import { type ClusterId, journalObjectKey, type ObjectName, type ObjectRef, shar
 import { isLost } from '../restore-io.ts'
 import { decodeJournalObject, type JournalObject, type JournalPart } from './journal-object.ts'
 import { type JournalStore, sealJournal } from './sealing.ts'
-import { loadStretches, putShared, SharedObjectWriter, type Stretch } from './shared-object.ts'
+import { loadSharedRanges, putShared, SharedObjectWriter, type SharedRange } from './shared-object.ts'
 
 export interface TakeoverIo {
   readonly clusterId: ClusterId
@@ -35,7 +35,7 @@ export interface TakeoverIo {
 
 /** The records recovered for one segment, contiguous from its base offset. */
 export interface TakenSegment extends JournalSegment {
-  readonly archive: ArchivedRange[]
+  readonly archive: UploadedRange[]
   bytes: number
   maxTimestamp: number
   checksum: number
@@ -77,8 +77,8 @@ export async function takeOverJournal(
   if (journalStore === null) onLoss(`the volume ${journal.store} with the journal of node ${journal.nodeId} is missing`)
   const sizes =
     journalStore && (await sealJournal(journalStore, io.clusterId, journal, key => onLoss(`${key} is missing`)))
-  const found = new Findings(io, journal.id, pending)
-  const shared = journal.shared.map(ref => orNull(() => loadStretches(io.store, sharedObjectKey(io.clusterId, ref))))
+  const found = new RecoveredSegments(io, journal.id, pending)
+  const shared = journal.shared.map(ref => orNull(() => loadSharedRanges(io.store, sharedObjectKey(io.clusterId, ref))))
   for (const [i, stretches] of (await Promise.all(shared)).entries())
     found.noteShared(journal.shared[i] as ObjectRef, stretches ?? [])
   const load = async ([number, length]: readonly [number, number]) => {
@@ -126,7 +126,7 @@ export function lossLines(metadata: Metadata, taken: readonly TakenSegment[]): s
   return lines
 }
 
-class Findings {
+class RecoveredSegments {
   heldBytes = 0
   readonly #io: TakeoverIo
   readonly #journal: number
@@ -146,7 +146,7 @@ class Findings {
     return [...this.#segments.values()]
   }
 
-  noteShared(object: ObjectRef, stretches: readonly Stretch[]): void {
+  noteShared(object: ObjectRef, stretches: readonly SharedRange[]): void {
     for (const stretch of stretches) if (this.#goesOn(stretch)) this.#addRange(object, stretch)
   }
 
@@ -188,7 +188,7 @@ class Findings {
     return true
   }
 
-  #addRange(object: ObjectRef, stretch: Stretch): void {
+  #addRange(object: ObjectRef, stretch: SharedRange): void {
     const { segment, position, length, base, end, crc, maxTimestamp, checksum, batches } = stretch
     const taken = this.#segments.get(segment) as TakenSegment
     taken.archive.push({ object, position, length, base, end, crc, etag: '' })

@@ -10,7 +10,7 @@ import { loadIdentity, newIdentity } from '../../cluster/identity.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
 import { loadWhole } from '../../log/whole-file.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
-import { claimKey, metadataCopyKey, partitionObjectKey, partitionRef } from '../keys.ts'
+import { claimKey, metadataSnapshotKey, partitionObjectKey, partitionRef } from '../keys.ts'
 import { clustersIn, listMetadata } from '../metadata-folder.ts'
 import { newestEra } from '../store-ownership.ts'
 import { clusterId, Killed, type MemoryStore, StoredCluster } from '../testing/stored-cluster.ts'
@@ -375,7 +375,7 @@ describe('a directory that goes on although the cluster was restored', () => {
     const peer = (await loadIdentity(first))?.diskId as DiskId
     store.objects.set(claimKey(clusterId, 2, peer), Buffer.alloc(0))
     const name = { era: 2, applied: 99, nodeId: 1 as NodeId, incarnation: 9, number: 0 }
-    store.objects.set(metadataCopyKey(clusterId, name), Buffer.alloc(0))
+    store.objects.set(metadataSnapshotKey(clusterId, name), Buffer.alloc(0))
     assert.equal(await takeOver(io, { identity: { ...identity, isOlder: false }, metadata }, accepts), null)
     assert.equal(await takeOver(io, { identity, metadata: null }, accepts), null, 'the claim is of an unknown disk')
     const taken = await takeOver(io, { identity, metadata }, accepts)

@@ -21,15 +21,15 @@ import { decodeMetadata, encodeMetadata, metadataFile, toFile } from '../../clus
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { saveWhole } from '../../log/whole-file.ts'
-import { missingAdvice, missingLines, missingRanges, type NamedRange, segmentToRead } from '../inventory.ts'
+import { missingAdvice, missingLines, missingRanges, type ReferencedRange, segmentToRead } from '../inventory.ts'
 import { takeInJournals } from '../journal/restore-journals.ts'
 import { type ClusterId, claimKey } from '../keys.ts'
 import { listMetadata } from '../metadata-folder.ts'
 import { isAfter, listLogAfter, replayLog } from '../metadata-log.ts'
-import { type ClusterCopy, decodeClusterCopy } from '../metadata-snapshot.ts'
+import { type ClusterSnapshot, decodeClusterSnapshot } from '../metadata-snapshot.ts'
 import { type Kept, restoredIncarnation, restoredMetadata, type TopicLoss } from '../restore.ts'
 import { isLost, type RestoreIo } from '../restore-io.ts'
-import { type CopyKey, type Found, isContested, newestEra, standingOf } from '../store-ownership.ts'
+import { isContested, type MetadataListing, newestEra, type SnapshotKey, storeOwnershipOf } from '../store-ownership.ts'
 import { takeInAll } from '../taking-in.ts'
 
 export interface Restored {
@@ -94,7 +94,11 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
  * A missing object does not stop the restore. Its segment stays unchanged so that the object can be put back, unless
  * the operator has accepted the loss.
  */
-function settleMissing({ warn, acceptDataLoss, isStateless = false }: RestoreIo, state: Metadata, found: NamedRange[]) {
+function settleMissing(
+  { warn, acceptDataLoss, isStateless = false }: RestoreIo,
+  state: Metadata,
+  found: ReferencedRange[],
+) {
   const missing = found.filter(one => segmentToRead(state, one) !== undefined)
   if (missing.length === 0) return
   for (const line of missingLines(missing)) warn(line)
@@ -152,7 +156,7 @@ async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   // Below that feature level, a restore may fall back to an older snapshot, because the newest was never guaranteed to
   // be durable.
   if (log.length === 0 && state.featureLevel < diskless) return { copy, key, state }
-  const newest = found.copies.at(-1) as CopyKey
+  const newest = found.copies.at(-1) as SnapshotKey
   const later = [...log, { ...newest, first: 0, last: newest.applied }].findLast(one => isAfter(one, state))
   if (later !== undefined) {
     const gap = `the metadata in the store ends at command ${state.applied} of era ${state.era}, but ${later.key} shows that there were more: a snapshot or a part of the log is missing or corrupt`
@@ -172,12 +176,12 @@ async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
 async function newestCopy(
   { store, warn }: RestoreIo,
   clusterId: ClusterId,
-  { copies }: Found,
-): Promise<{ readonly copy: ClusterCopy; readonly key: CopyKey }> {
+  { copies }: MetadataListing,
+): Promise<{ readonly copy: ClusterSnapshot; readonly key: SnapshotKey }> {
   for (const key of copies.toReversed()) {
     try {
       const { bytes } = await store.get(key.key, { from: 0, length: key.size })
-      return { copy: decodeClusterCopy(bytes, key.key, clusterId), key }
+      return { copy: decodeClusterSnapshot(bytes, key.key, clusterId), key }
     } catch (error) {
       if (!isLost(error)) throw error
       warn(`${error.message}; using the previous metadata snapshot`)
@@ -227,7 +231,7 @@ export async function takeOver(
     isFirst: true,
     hasObjects: false,
   }
-  const standing = standingOf(found, own)
+  const standing = storeOwnershipOf(found, own)
   if (standing.kind === 'sound') return null
   const newest = newestEra(found)
   // Another node of this cluster has accepted the loss since this node found its directory stale. That newer era is not

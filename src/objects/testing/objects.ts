@@ -2,14 +2,14 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../../base/ids.ts'
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
-import type { ArchivedRange, PartitionId } from '../../chain/segment.ts'
+import type { PartitionId, UploadedRange } from '../../chain/segment.ts'
 import type { ObjectRange } from '../../io/object-store.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { partitionObjectKey, partitionRef } from '../keys.ts'
 import { PartitionObjectWriter, rangeOf } from '../object-format.ts'
-import { type ArchiveDamage, type ArchivedSegments, ArchiveReader } from '../object-reader.ts'
+import { type ObjectCorruption, ObjectReader, type TieredSegments } from '../object-reader.ts'
 
 export const clusterId = '00001111222233334444555566667777'
 export const partition: PartitionId = { topicId: '11112222333344445555666677778888' as TopicId, index: 0 }
@@ -45,23 +45,23 @@ export interface LogDraft {
   readonly cacheBytes?: number
 }
 
-export interface ArchivedLog {
+export interface TieredLog {
   readonly clock: ManualClock
   readonly store: ObjectsInMemory
-  readonly reader: ArchiveReader
-  readonly segments: ArchivedSegments
-  readonly ranges: readonly ArchivedRange[]
-  readonly damage: readonly ArchiveDamage[]
+  readonly reader: ObjectReader
+  readonly segments: TieredSegments
+  readonly ranges: readonly UploadedRange[]
+  readonly damage: readonly ObjectCorruption[]
   /** As acknowledged, one behind the other. */
   readonly batches: readonly Buffer[]
   readonly end: Offset
 }
 
 /** Each object is a segment; each batch has two records, and its number times 1000 as their time. */
-export function archivedLog({ objects, cacheBytes = 64 << 20 }: LogDraft): ArchivedLog {
+export function tieredLog({ objects, cacheBytes = 64 << 20 }: LogDraft): TieredLog {
   const clock = new ManualClock()
   const store = new ObjectsInMemory(clock)
-  const damage: ArchiveDamage[] = []
+  const damage: ObjectCorruption[] = []
   const batches: Buffer[] = []
   const ranges = objects.map((draft, number) => {
     const base = (batches.length * 2) as Offset
@@ -80,7 +80,7 @@ export function archivedLog({ objects, cacheBytes = 64 << 20 }: LogDraft): Archi
     store.objects.set(keyOf(range), flattenRope(body))
     return range
   })
-  const reader = new ArchiveReader({
+  const reader = new ObjectReader({
     store,
     clock,
     clusterId,
@@ -88,20 +88,20 @@ export function archivedLog({ objects, cacheBytes = 64 << 20 }: LogDraft): Archi
     wipesMemory: true,
     onDamage: one => damage.push(one),
   })
-  const segments: ArchivedSegments = offset => {
+  const segments: TieredSegments = offset => {
     const range = ranges.find(({ base, end }) => base <= offset && offset < end)
     return range === undefined ? null : { archive: [range] }
   }
   return { clock, store, reader, segments, ranges, damage, batches, end: (batches.length * 2) as Offset }
 }
 
-export function keyOf({ base, object }: ArchivedRange): string {
+export function keyOf({ base, object }: UploadedRange): string {
   return partitionObjectKey({ clusterId, partition, base, object })
 }
 
 /** Reads on from `from` as a consumer does, until there is nothing more or `untilBytes` came; what it got, if that is `kept`. */
 export async function readOn(
-  log: ArchivedLog,
+  log: TieredLog,
   { from = 0, to = log.end as number, bytesMax = 1 << 20, untilBytes = Number.POSITIVE_INFINITY, kept = true } = {},
 ): Promise<{ readonly bytes: Buffer; readonly next: Offset }> {
   const chunks: Buffer[] = []

@@ -10,8 +10,8 @@ import { disk, TestCluster } from '../../cluster/testing/cluster.ts'
 import type { ListStart, ObjectPage, ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { stampBatch } from '../../wire/record-batch.ts'
-import { metadataCopyKey, partitionObjectKey, partitionRef } from '../keys.ts'
-import { encodeClusterCopy } from '../metadata-snapshot.ts'
+import { metadataSnapshotKey, partitionObjectKey, partitionRef } from '../keys.ts'
+import { encodeClusterSnapshot } from '../metadata-snapshot.ts'
 import { PartitionObjectWriter, rangeOf } from '../object-format.ts'
 
 export class Killed extends Error {}
@@ -123,13 +123,19 @@ export class StoredCluster {
     const snapshot = { index: 9 as LogIndex, term: 2 as Term, membership, data: encodeMetadata(metadata), checksum: 0 }
     const partitions = metadata.topics.get(this.topicId)?.partitions ?? []
     const offsets = [{ topicId: this.topicId, offsets: partitions.map(() => highWatermark as Offset) }]
-    const { body, crc32c: sum } = encodeClusterCopy(
+    const { body, crc32c: sum } = encodeClusterSnapshot(
       clusterId,
       toFile(snapshot, { term: 2 as Term, votedFor: null }),
       offsets,
     )
     const { era, applied } = metadata
-    const key = metadataCopyKey(clusterId, { era, applied, nodeId: 1 as NodeId, incarnation, number: this.#number++ })
+    const key = metadataSnapshotKey(clusterId, {
+      era,
+      applied,
+      nodeId: 1 as NodeId,
+      incarnation,
+      number: this.#number++,
+    })
     await this.store.put(key, body, sum, false)
     return key
   }

@@ -4,12 +4,12 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { RoundStart } from '../../io/compaction.ts'
-import { Round, Sum } from '../../log/compaction/round-work.ts'
+import { CompactionRound, RunningChecksum } from '../../log/compaction/round-work.ts'
 import { inheritFastSums } from '../native/fast-sums.ts'
 import { lowerPriority } from '../priority.ts'
 import { compress } from './compress.ts'
 import { decompress } from './decompress.ts'
-import { answerJobs } from './worker-port.ts'
+import { serveJobs } from './worker-port.ts'
 
 export type Job =
   | { readonly do: 'round'; readonly of: number; readonly start: RoundStart }
@@ -32,10 +32,10 @@ const works = new Map<number, Methods>()
 function run(job: Job): unknown {
   switch (job.do) {
     case 'round':
-      works.set(job.of, new Round(job.start, { compress, decompress }) as unknown as Methods)
+      works.set(job.of, new CompactionRound(job.start, { compress, decompress }) as unknown as Methods)
       return null
     case 'sum':
-      works.set(job.of, new Sum() as unknown as Methods)
+      works.set(job.of, new RunningChecksum() as unknown as Methods)
       return null
     case 'close':
       works.delete(job.of)
@@ -49,4 +49,4 @@ function run(job: Job): unknown {
 }
 
 // Nothing is transferred, because large results are in shared memory.
-answerJobs(run, () => [])
+serveJobs(run, () => [])

@@ -7,7 +7,7 @@ import type { Codec, RecordTimes, StatedRecords } from '../../io/compute.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'
 import { compress } from './compress.ts'
 import { decompress } from './decompress.ts'
-import { answerJobs } from './worker-port.ts'
+import { serveJobs } from './worker-port.ts'
 
 export type Job = { readonly bytes: Uint8Array } & (
   | { readonly do: 'decompress'; readonly codec: Codec; readonly bytesMax: number }
@@ -22,4 +22,4 @@ function run(job: Job): Uint8Array | RecordTimes | null {
   return job.do === 'decompress' ? plain : timesOfRecords(job.stated, ropeOf(plain), 0)
 }
 
-answerJobs(run, result => (result instanceof Uint8Array ? [result] : []))
+serveJobs(run, result => (result instanceof Uint8Array ? [result] : []))

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { createContext, Script } from 'node:vm'
 import { ropeOf } from '../../base/rope.ts'
-import { neverUnfolds, unfoldedBytesMax } from '../../io/compute.ts'
+import { decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
 import type {
   BytesPreview,
   RecordPreview,
@@ -49,14 +49,14 @@ let timedContext: { work?: (() => Scanned) | null } | undefined
 
 export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
   const { search } = job.filter
-  if (search === null) return new Scan(job, null).run()
+  if (search === null) return new RecordScan(job, null).run()
   const key = JSON.stringify(search)
   if (tooSlow?.key === key && monotonicMs() < tooSlow.untilMs) return { refusal: tooSlow.refusal }
   if (compiled?.key !== key) compiled = { key, finder: finderOf(search) }
   const { finder } = compiled
   if (typeof finder === 'string') return { refusal: finder }
   timedContext ??= createContext({})
-  timedContext.work = () => new Scan(job, finder).run()
+  timedContext.work = () => new RecordScan(job, finder).run()
   try {
     // Only a script timeout can interrupt a match. The script is ours; the client's text is never evaluated.
     return timed.runInContext(timedContext, { timeout: searchMsMax }) as Scanned
@@ -71,7 +71,7 @@ export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Sca
   }
 }
 
-class Scan {
+class RecordScan {
   readonly #job: ScanJob
   readonly #finder: Finder | null
   readonly #entries: (RecordPreview | UnreadableBatch)[] = []
@@ -130,10 +130,10 @@ class Scan {
     try {
       const codec = codecOfBatch(header)
       if (codec === null) throw new ProtocolError('the batch has an unknown compression codec')
-      plain = decompress(codec, body, codec === 'none' ? body.length : unfoldedBytesMax)
+      plain = decompress(codec, body, codec === 'none' ? body.length : decompressedBytesMax)
       starts = this.#select(header, plain)
     } catch (error) {
-      if (!(error instanceof ProtocolError || neverUnfolds(error))) throw error
+      if (!(error instanceof ProtocolError || isPermanentDecompressionError(error))) throw error
       const range = { offset: Math.max(header.baseOffset, from), end: Math.min(endOf(header), to) }
       this.#addUnreadable({ ...range, timestampMs: header.maxTimestamp, problem: error.message })
       return true

@@ -6,7 +6,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import { lowerPriority } from '../priority.ts'
 import { scanRecords } from './record-scan.ts'
-import { answerJobs } from './worker-port.ts'
+import { serveJobs } from './worker-port.ts'
 
 /**
  * The same low priority as compaction. Only Linux has per-thread priorities; on other systems this would lower the
@@ -28,4 +28,4 @@ function run(job: ScanJob): Scanned | ScanRefused {
   }
 }
 
-answerJobs(run, result => ('bytes' in result ? [result.bytes] : []))
+serveJobs(run, result => ('bytes' in result ? [result.bytes] : []))

@@ -10,21 +10,21 @@ export interface Numbered<Job> {
   readonly job: Job | null
 }
 
-export type Answer =
+export type JobResponse =
   | { readonly id: number; readonly result: unknown }
-  | { readonly id: number; readonly code: AnswerCode | null; readonly message: string }
+  | { readonly id: number; readonly code: JobErrorCode | null; readonly message: string }
 
 /**
  * The expected errors: bad input bytes (`CORRUPT`, `TOO_LARGE`), a codec that is not installed (`REFUSED`), or state
  * that was lost with a dead thread (`OVERLOADED`). Any other error is a bug.
  */
-type AnswerCode = (typeof answerCodes)[number]
+type JobErrorCode = (typeof answerCodes)[number]
 const answerCodes = ['CORRUPT', 'TOO_LARGE', 'REFUSED', 'OVERLOADED'] as const
 
 /**
  * `memoryOf` returns the large buffers of a result. This thread does not use them again, so they may be transferred.
  */
-export function answerJobs<Job, Result>(
+export function serveJobs<Job, Result>(
   run: (job: Job) => Result,
   memoryOf: (result: Result) => readonly Uint8Array[],
 ): void {
@@ -32,18 +32,18 @@ export function answerJobs<Job, Result>(
   invariant(port !== null, 'a worker runs in a thread of its own')
   const checkGarbage = garbageCheck(workerData as number)
   port.on('message', ({ id, job }: Numbered<Job>) => {
-    if (job === null) return port.postMessage({ id, result: null } satisfies Answer)
+    if (job === null) return port.postMessage({ id, result: null } satisfies JobResponse)
     try {
       const result = run(job)
       const memory = memoryOf(result).filter(changesHands)
       port.postMessage(
-        { id, result } satisfies Answer,
+        { id, result } satisfies JobResponse,
         memory.map(({ buffer }) => buffer as ArrayBuffer),
       )
     } catch (error) {
       const code = error instanceof TidelogError ? answerCodes.find(each => each === error.code) : null
       const message = error instanceof Error ? error.message : String(error)
-      port.postMessage({ id, code: code ?? null, message } satisfies Answer)
+      port.postMessage({ id, code: code ?? null, message } satisfies JobResponse)
     }
     checkGarbage()
   })

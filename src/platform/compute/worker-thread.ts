@@ -7,7 +7,7 @@ import { asError, TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { memoryLimit } from '../../base/memory-budget.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import type { Answer, Numbered } from './worker-port.ts'
+import type { JobResponse, Numbered } from './worker-port.ts'
 
 const idleMsMax = 30_000
 /**
@@ -53,7 +53,7 @@ export class WorkerThread {
     })
   }
 
-  /** Keeps the thread from ending when idle, until a matching `letGo`. */
+  /** Keeps the thread from ending when idle, until a matching `releaseBufferedBytes`. */
   hold(): void {
     this.#users++
     this.#idleTimer?.cancel()
@@ -99,7 +99,7 @@ export class WorkerThread {
     return this.#worker
   }
 
-  #settle(answer: Answer): void {
+  #settle(answer: JobResponse): void {
     const waiting = this.#waiting.get(answer.id)
     if (waiting === undefined) return
     this.failure = null

@@ -7,14 +7,14 @@ import { invariant } from '../../base/invariant.ts'
 import type { Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/disk.ts'
 import { topicsFolder } from '../../log/paths.ts'
 import { bulkBytesMin, takesBulk, wholeBlocks, writeBulk } from './bulk-writes.ts'
-import { ColdBlocks } from './cold-blocks.ts'
+import { UncachedBlocks } from './cold-blocks.ts'
 import { readDirect } from './direct-reads.ts'
 import { isAligned, openDirect, writeDirect } from './direct-writes.ts'
 import { chunksPerWriteMax, type FileCalls, lengthOf, threadCalls } from './file-calls.ts'
 import { syncFolder } from './folder-sync.ts'
-import { Lately, nextWriteMs } from './lately.ts'
-import { cutBytes, type LentFiles, type SendFile } from './lent-files.ts'
-import { OneATurn } from './one-a-turn.ts'
+import { nextWriteMs, RecentActivity } from './lately.ts'
+import { cutBytes, type SendFile, type SendfileLeases } from './lent-files.ts'
+import { OnePerIteration } from './one-a-turn.ts'
 import { noteSyncedWrite } from './single-records.ts'
 import { removeSlowly } from './slow-removal.ts'
 
@@ -22,7 +22,7 @@ import { removeSlowly } from './slow-removal.ts'
 const longReadBytesMin = 64 * 1024
 /** A read of this size takes a while to verify and send, so such results are handed out one at a time. */
 const turnBytesMin = 512 * 1024
-const longReads = new OneATurn()
+const longReads = new OnePerIteration()
 /**
  * The largest read while producers are waiting for the disk, except for the 1 MiB blocks of cold data. The journal's
  * writes need one of the few threads that readers also use, and the drive persists nothing while it reads. Four readers
@@ -46,7 +46,7 @@ export interface NodeDiskOptions {
   /** For how long after the last long read the files still count as being read (`bulk-writes.ts`). */
   readonly readersGoneMs?: number
   /** Absent if sendfile is not used. */
-  readonly lent?: LentFiles | null
+  readonly lent?: SendfileLeases | null
   /**
    * Called for each operation, because io_uring may become available while files are open. Defaults to libuv's thread
    * pool.
@@ -57,8 +57,8 @@ export interface NodeDiskOptions {
 /** Creates a disk whose paths are relative to `root`, which must be an existing folder. */
 export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
   const { readersGoneMs = 10_000, lent = null, calls = () => threadCalls } = options
-  const readers = new Lately(readersGoneMs)
-  const waiters = new Lately(nextWriteMs)
+  const readers = new RecentActivity(readersGoneMs)
+  const waiters = new RecentActivity(nextWriteMs)
   let tellUnsynced = options.onUnsyncedFolders
   let tellCached = options.onCachedWrites
   const onCached = () => {
@@ -124,10 +124,10 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
 interface Shared {
   readonly calls: () => FileCalls
   /** Whether files have been read recently, by a lagging consumer or for an upload to the object store. */
-  readonly readers: Lately
+  readonly readers: RecentActivity
   /** Whether producers are waiting for the disk, which means that the journal has made a synced write recently. */
-  readonly waiters: Lately
-  readonly lent: LentFiles | null
+  readonly waiters: RecentActivity
+  readonly lent: SendfileLeases | null
   readonly onCached: () => void
 }
 
@@ -139,10 +139,10 @@ class NodeFile implements DiskFile {
   #refusesDirect = false
   #takesBulk: Promise<boolean> | null = null
   readonly #calls: () => FileCalls
-  readonly #cold: ColdBlocks
-  readonly #readers: Lately
-  readonly #waiters: Lately
-  readonly #lent: LentFiles | null
+  readonly #cold: UncachedBlocks
+  readonly #readers: RecentActivity
+  readonly #waiters: RecentActivity
+  readonly #lent: SendfileLeases | null
   readonly #onCached: () => void
   #inode: Promise<number> | null = null
   #borrowers = 0
@@ -157,7 +157,7 @@ class NodeFile implements DiskFile {
     this.#waiters = waiters
     this.#lent = lent
     this.#onCached = onCached
-    this.#cold = new ColdBlocks(calls, fd)
+    this.#cold = new UncachedBlocks(calls, fd)
   }
 
   async read(target: Buffer, position: number): Promise<number> {
@@ -345,7 +345,7 @@ async function readAll(
   fd: number,
   target: Buffer,
   position: number,
-  waiters: Lately,
+  waiters: RecentActivity,
 ): Promise<number> {
   let done = 0
   while (done < target.length) {

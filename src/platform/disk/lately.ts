@@ -4,7 +4,7 @@ import { monotonicMs } from '../real-time.ts'
 /** For this long after a synced write, the next one is assumed to be imminent. */
 export const nextWriteMs = 100
 
-export class Lately {
+export class RecentActivity {
   readonly #goneMs: number
   #atMs = Number.NEGATIVE_INFINITY
 

@@ -42,7 +42,7 @@ interface Holders {
   readonly resolve: () => void
 }
 
-export class LentFiles {
+export class SendfileLeases {
   readonly #onRefused: (errno: number) => void
   /** The current borrowers of each file, by inode. */
   readonly #holders = new Map<number, Holders>()

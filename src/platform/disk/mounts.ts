@@ -5,7 +5,7 @@ import { readFile, realpath } from 'node:fs/promises'
  * Whether locks taken here are invisible to other machines that mount the same volume: NFS with `nolock` or
  * `local_lock`, or SMB with `nobrl`.
  */
-export async function locksStayHere(path: string): Promise<boolean> {
+export async function hasLocalOnlyLocks(path: string): Promise<boolean> {
   try {
     return areLocksLocal(await readFile('/proc/self/mountinfo', 'utf8'), await realpath(path))
   } catch {

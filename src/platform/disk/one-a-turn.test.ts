@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { stat } from 'node:fs'
 import { it } from 'node:test'
-import { OneATurn } from './one-a-turn.ts'
+import { OnePerIteration } from './one-a-turn.ts'
 
 it('lets the first go on at once, and the event loop look at sockets before each other one', async () => {
-  const turns = new OneATurn()
+  const turns = new OnePerIteration()
   let turn = 0
   let isOver = false
   const count = () => {

@@ -3,7 +3,7 @@
  * single records. Such a client notices anything that blocks the event loop for a millisecond, unlike one that produces
  * megabytes. Meanwhile, bulk copies to and from sockets use small pieces.
  */
-import { Lately, nextWriteMs } from './lately.ts'
+import { nextWriteMs, RecentActivity } from './lately.ts'
 
 const shortGroupBytesMax = 64 << 10
 /**
@@ -13,7 +13,7 @@ const shortGroupBytesMax = 64 << 10
 export const smallPieceBytes = 256 << 10
 export const largePieceBytes = 1 << 20
 
-const shortGroups = new Lately(nextWriteMs)
+const shortGroups = new RecentActivity(nextWriteMs)
 
 export function noteSyncedWrite(bytes: number): void {
   if (bytes <= shortGroupBytesMax) shortGroups.note()

@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
-import { type Crc32c, crc32cShort, sumLongWith } from '../../base/crc32c.ts'
+import { type Crc32c, crc32cShort, setLongCrc32c } from '../../base/crc32c.ts'
 import type { LoadOptions } from './add-on.ts'
 import { openAddOn } from './open-add-on.ts'
 
@@ -28,7 +28,7 @@ export async function useFastSums(options: LoadOptions): Promise<boolean> {
   const { loadAddOn } = await import('./add-on.ts')
   const loaded = await loadAddOn<{ crc32c: Crc32c }>({ name: 'crc32c', trial }, options)
   if (loaded === null) return false
-  sumLongWith(loaded.exports.crc32c)
+  setLongCrc32c(loaded.exports.crc32c)
   setEnvironmentData(pathKey, loaded.path)
   return true
 }
@@ -37,7 +37,7 @@ export function inheritFastSums(): void {
   const path = getEnvironmentData(pathKey)
   if (typeof path !== 'string') return
   try {
-    sumLongWith(openAddOn<{ crc32c: Crc32c }>(path).crc32c)
+    setLongCrc32c(openAddOn<{ crc32c: Crc32c }>(path).crc32c)
   } catch {
     // The cache folder may be emptied at any time. The npm package computes the same checksums.
   }

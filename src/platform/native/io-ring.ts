@@ -63,7 +63,7 @@ interface Request {
   readonly position: number
 }
 
-interface Asked {
+interface PendingRequest {
   readonly request: Request
   /** Called with a byte count, or a negative errno. */
   readonly end: (result: number) => void
@@ -79,9 +79,9 @@ export class IoRing implements FileCalls {
   readonly #ring: Handle
   readonly #onRefused: (why: string) => void
   readonly #memory: Buffer
-  readonly #underWay: (Asked | null)[] = Array.from({ length: slots }, () => null)
+  readonly #underWay: (PendingRequest | null)[] = Array.from({ length: slots }, () => null)
   readonly #free = Array.from({ length: slots }, (_, slot) => slot)
-  readonly #waiting: Asked[] = []
+  readonly #waiting: PendingRequest[] = []
   #isLent = false
   #isDue = false
   /** False once the ring is closing, or the kernel has refused it. */
@@ -161,7 +161,7 @@ export class IoRing implements FileCalls {
     })
   }
 
-  #queue(asked: Asked): void {
+  #queue(asked: PendingRequest): void {
     this.#waiting.push(asked)
     if (this.#isOn) this.#submitSoon()
     else this.#turnOff()
@@ -197,7 +197,7 @@ export class IoRing implements FileCalls {
   }
 
   #end(slot: number, result: number): void {
-    const { end } = this.#underWay[slot] as Asked
+    const { end } = this.#underWay[slot] as PendingRequest
     this.#underWay[slot] = null
     this.#free.push(slot)
     end(result)

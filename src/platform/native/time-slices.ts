@@ -21,7 +21,7 @@ type Ask = (thread: number, sliceNs: number, yields: number) => boolean
  * Returns whether the time slices could be requested. A thread created later inherits the slice of the thread that
  * creates it.
  */
-export async function askForSlices(options: LoadOptions): Promise<boolean> {
+export async function requestTimeSlices(options: LoadOptions): Promise<boolean> {
   const loaded = await loadAddOn<{ ask: Ask }>({ name: 'time-slices', trial }, options)
   if (loaded === null) return false
   const { ask } = loaded.exports

@@ -36,13 +36,13 @@ export async function bind<S extends Server>(options: BindOptions<S>): Promise<S
     try {
       return await bindLoopback(options)
     } catch (error) {
-      if (port !== 0 || !isTaken(error) || attempt === portAttemptsMax) throw error
+      if (port !== 0 || !isAddressInUse(error) || attempt === portAttemptsMax) throw error
     }
   }
 }
 
 /** Whether binding failed because the port is already in use. */
-export function isTaken(error: unknown): boolean {
+export function isAddressInUse(error: unknown): boolean {
   return error instanceof TidelogError && systemCode(error.cause) === 'EADDRINUSE'
 }
 

@@ -2,18 +2,18 @@
  * Writes large in-memory payloads to a socket: responses to lagging consumers, and uploads to the object store.
  *
  * The kernel copies everything that one write passes to it. For a few megabytes that takes milliseconds, during which
- * no other client is served. So the payload is written in pieces. All connections share one `ShortTurns`, which yields
+ * no other client is served. So the payload is written in pieces. All connections share one `TimeSlicer`, which yields
  * to the event loop between short bursts of pieces.
  */
 
 import type { Writable } from 'node:stream'
 import { type Rope, sliceRope } from '../../base/rope.ts'
-import { ShortTurns } from '../../objects/short-turns.ts'
+import { TimeSlicer } from '../../objects/short-turns.ts'
 import { nodeClock } from '../clock.ts'
 import { bulkPieceBytes, smallPieceBytes } from '../disk/single-records.ts'
 import { nextTurn } from '../real-time.ts'
 
-const turns = new ShortTurns(nodeClock, async () => {
+const turns = new TimeSlicer(nodeClock, async () => {
   // Yield twice: the first callback may run before the event loop has polled the sockets.
   for (let turn = 0; turn < 2; turn++) await nextTurn()
 })

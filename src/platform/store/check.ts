@@ -20,13 +20,13 @@ import {
   type ObjectStore,
 } from '../../io/object-store.ts'
 import { removeSoonAfterPut, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
-import { patiently, type Sleep } from '../../objects/retry.ts'
+import { type Sleep, withFewRetries } from '../../objects/retry.ts'
 import { pause as realPause } from '../real-time.ts'
 
-export type StoreTry = 'reads back' | 'checks sums' | 'short ends' | 'only new' | 'deletes' | 'no versions'
+export type StoreCheckName = 'reads back' | 'checks sums' | 'short ends' | 'only new' | 'deletes' | 'no versions'
 
 export interface Finding {
-  readonly what: StoreTry
+  readonly what: StoreCheckName
   readonly isGood: boolean
   /** The result and its consequence, as a sentence for the operator. */
   readonly sentence: string
@@ -35,7 +35,7 @@ export interface Finding {
 const endBytes = 65_536
 
 export async function checkStore(store: ObjectStore, pause: Sleep = realPause): Promise<Finding[]> {
-  const trial = new Trial(store, pause, ask => patiently(ask, pause))
+  const trial = new StoreChecker(store, pause, ask => withFewRetries(ask, pause))
   try {
     // This check comes first: the others depend on reading back what was written.
     const readsBack = await trial.readsBack()
@@ -53,23 +53,23 @@ export async function checkStore(store: ObjectStore, pause: Sleep = realPause): 
  * the reason why the store is unusable. Does not retry: the broker's startup code decides that.
  */
 export async function checkReadsBack(store: ObjectStore, pause: Sleep = realPause): Promise<void> {
-  const trial = new Trial(store, pause, ask => ask())
+  const trial = new StoreChecker(store, pause, ask => ask())
   const { isGood, sentence } = await trial.readsBack()
   await trial.cleanUp()
   if (!isGood) throw new TidelogError('STORE_UNFIT', sentence)
 }
 
-type Asking = <T>(ask: () => Promise<T>) => Promise<T>
+type RequestRunner = <T>(ask: () => Promise<T>) => Promise<T>
 
-class Trial {
+class StoreChecker {
   readonly #store: ObjectStore
   readonly #sleep: Sleep
-  readonly #ask: Asking
+  readonly #ask: RequestRunner
   readonly #folder = `check/${randomBytes(8).toString('hex')}/`
   readonly #keys: string[] = []
   #hasPut = false
 
-  constructor(store: ObjectStore, pause: Sleep, ask: Asking) {
+  constructor(store: ObjectStore, pause: Sleep, ask: RequestRunner) {
     this.#store = store
     this.#sleep = pause
     this.#ask = ask
@@ -169,6 +169,6 @@ class Trial {
   }
 }
 
-function finding(what: StoreTry, isGood: boolean, sentence: string): Finding {
+function finding(what: StoreCheckName, isGood: boolean, sentence: string): Finding {
   return { what, isGood, sentence }
 }

@@ -11,7 +11,7 @@ import {
   type Environment,
   fieldsOf,
   RenewedCredentials,
-  readName,
+  readVariable,
 } from './credentials.ts'
 import { CredentialsEndpoint, readToken } from './credentials-endpoint.ts'
 
@@ -23,10 +23,10 @@ const plainHosts: ReadonlySet<string> = new Set(['localhost', '[::1]', ecsAgent,
 
 export function credentialsOfContainer(environment: Environment, clock: Clock): CredentialSource {
   const endpoint = new CredentialsEndpoint(containerEndpointOf(environment), environment, clock)
-  const tokenFile = readName(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE')
+  const tokenFile = readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE')
   return new RenewedCredentials(async () => {
     const token =
-      tokenFile === '' ? readName(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN') : await readToken(tokenFile)
+      tokenFile === '' ? readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN') : await readToken(tokenFile)
     const { status, text } = await endpoint.request(token === '' ? {} : { authorization: token })
     const fields = fieldsOf(text)
     const credentials = status === 200 ? credentialsInJson(fields, 'Token') : null
@@ -38,7 +38,7 @@ export function credentialsOfContainer(environment: Environment, clock: Clock): 
 }
 
 export function containerEndpointOf(environment: Environment): URL {
-  const [relative, full] = [readName(environment, relativeName), readName(environment, fullName)]
+  const [relative, full] = [readVariable(environment, relativeName), readVariable(environment, fullName)]
   if (relative !== '') {
     if (!relative.startsWith('/')) throw new TidelogError('CONFIG', `${relativeName} must begin with a slash`)
     return new URL(`http://${ecsAgent}${relative}`)

@@ -11,12 +11,12 @@ import {
   type CredentialSource,
   type Credentials,
   credentialsInJson,
-  demandNames,
   type Environment,
   fieldsOf,
   type LoadedCredentials,
   RenewedCredentials,
-  readName,
+  readVariable,
+  requireVariables,
 } from './credentials.ts'
 
 /** How long keys read from the file are cached. */
@@ -26,9 +26,9 @@ const programBytesMax = 64 * 1024
 
 /** Rejects with `CONFIG` if the first read of the file finds neither keys nor a program. */
 export async function credentialsOfFile(environment: Environment, clock: Clock): Promise<CredentialSource> {
-  const names = demandNames(environment, ['AWS_SHARED_CREDENTIALS_FILE'], 'credentials=file')
+  const names = requireVariables(environment, ['AWS_SHARED_CREDENTIALS_FILE'], 'credentials=file')
   const path = names.AWS_SHARED_CREDENTIALS_FILE
-  const profile = readName(environment, 'AWS_PROFILE') || 'default'
+  const profile = readVariable(environment, 'AWS_PROFILE') || 'default'
   const read = async () => keysOf(await readProfile(path, profile), path, profile)
   try {
     const found = await read()

@@ -35,8 +35,8 @@ const earlyMsMax = 5 * 60_000
 const againMs = 1_000
 
 export function credentialsIn(environment: Environment): CredentialSource {
-  const accessKeyId = readName(environment, 'AWS_ACCESS_KEY_ID')
-  const secretAccessKey = readName(environment, 'AWS_SECRET_ACCESS_KEY')
+  const accessKeyId = readVariable(environment, 'AWS_ACCESS_KEY_ID')
+  const secretAccessKey = readVariable(environment, 'AWS_SECRET_ACCESS_KEY')
   const missing = [accessKeyId === '' && 'AWS_ACCESS_KEY_ID', secretAccessKey === '' && 'AWS_SECRET_ACCESS_KEY']
   const names = missing.filter(name => name !== false)
   if (names.length > 0) {
@@ -45,12 +45,16 @@ export function credentialsIn(environment: Environment): CredentialSource {
       `the store needs credentials: set ${names.join(' and ')} in the environment${roleHint(environment)}`,
     )
   }
-  const credentials = { accessKeyId, secretAccessKey, sessionToken: readName(environment, 'AWS_SESSION_TOKEN') || null }
+  const credentials = {
+    accessKeyId,
+    secretAccessKey,
+    sessionToken: readVariable(environment, 'AWS_SESSION_TOKEN') || null,
+  }
   return { current: () => credentials }
 }
 
 function roleHint(environment: Environment): string {
-  const has = (name: string) => readName(environment, name) !== ''
+  const has = (name: string) => readVariable(environment, name) !== ''
   const hint = (source: string) => `, or add &credentials=${source} to the store's URL to use the role that it names`
   if (has('AWS_WEB_IDENTITY_TOKEN_FILE')) return hint('web-identity')
   return has('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') || has('AWS_CONTAINER_CREDENTIALS_FULL_URI')
@@ -58,18 +62,18 @@ function roleHint(environment: Environment): string {
     : ''
 }
 
-export const readName = (environment: Environment, name: string): string => (environment[name] ?? '').trim()
+export const readVariable = (environment: Environment, name: string): string => (environment[name] ?? '').trim()
 
 /** Reads the environment variables that a source requires. Throws `CONFIG` if any is missing. */
-export function demandNames<Name extends string>(
+export function requireVariables<Name extends string>(
   environment: Environment,
   names: readonly Name[],
   source: string,
 ): Record<Name, string> {
-  const missing = names.filter(name => readName(environment, name) === '')
+  const missing = names.filter(name => readVariable(environment, name) === '')
   if (missing.length > 0)
     throw new TidelogError('CONFIG', `${source} needs ${missing.join(' and ')} in the environment`)
-  return Object.fromEntries(names.map(name => [name, readName(environment, name)])) as Record<Name, string>
+  return Object.fromEntries(names.map(name => [name, readVariable(environment, name)])) as Record<Name, string>
 }
 
 /** Parses a JSON object. Returns an empty object for any other text. */

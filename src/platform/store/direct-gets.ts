@@ -18,7 +18,7 @@ import { areSingleRecordsAwaited, bulkPieceBytes, smallPieceBytes } from '../dis
 import { setImmediate } from '../real-time.ts'
 import { sharedReads } from '../sockets/shared-reads.ts'
 import { failureOf } from './s3-errors.ts'
-import { SilenceTimer } from './time-limit.ts'
+import { InactivityTimer } from './time-limit.ts'
 
 export interface DirectGet {
   readonly url: URL
@@ -29,7 +29,7 @@ export interface DirectGet {
   readonly doing: string
 }
 
-export interface DirectAnswer {
+export interface DirectResponse {
   readonly headers: Readonly<Record<string, string>>
   /** Pooled buffers, whose ownership passes to the caller. */
   readonly memory: readonly PooledBuffer[]
@@ -40,7 +40,7 @@ const headBytesMax = 16 * 1024
 const otherwiseMs = 10_000
 const idleConnectionsMax = 16
 
-export class DirectGets {
+export class DirectGetClient {
   readonly #pool: BufferPool
   readonly #clock: Clock
   readonly #idleMsMax: number
@@ -56,7 +56,7 @@ export class DirectGets {
   }
 
   /** Returns null if the caller must send the request with Node's HTTP client instead. */
-  async get(wanted: DirectGet): Promise<DirectAnswer | null> {
+  async get(wanted: DirectGet): Promise<DirectResponse | null> {
     if (this.#clock.monotonicMs() < this.#otherwiseUntilMs) return null
     const kept = this.#idle.pop()
     let answer: Outcome = kept === undefined ? 'nothing' : await this.#ask(kept, wanted)
@@ -89,12 +89,12 @@ export class DirectGets {
 }
 
 /** `another`: an unexpected response. `nothing`: the connection closed before the first byte of a response. */
-type Outcome = DirectAnswer | 'another' | 'nothing'
+type Outcome = DirectResponse | 'another' | 'nothing'
 
 interface Expected {
   readonly pieces: readonly number[]
   readonly pool: BufferPool
-  readonly silence: SilenceTimer
+  readonly silence: InactivityTimer
   readonly settle: (outcome: Outcome) => void
   readonly fail: (error: unknown) => void
 }
@@ -143,7 +143,7 @@ class Connection {
     this.#socket.ref()
     this.#onGone = () => {}
     const { promise, resolve, reject } = Promise.withResolvers<Outcome>()
-    const silence = new SilenceTimer(clock, silenceMsMax, error => {
+    const silence = new InactivityTimer(clock, silenceMsMax, error => {
       const expected = this.#endAnswer()
       this.end()
       expected?.fail(error)

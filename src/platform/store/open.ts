@@ -5,7 +5,7 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import type { Volume } from '../../io/volume.ts'
 import { nodeClock } from '../clock.ts'
 import { type CredentialSource, credentialsIn, type Environment } from './credentials.ts'
-import { BadPlace, bucketUrlOf, parseStorePlace, type S3Place, type StorePlace } from './place.ts'
+import { bucketUrlOf, InvalidStoreLocation, parseStoreLocation, type S3Location, type StoreLocation } from './place.ts'
 import { defaultTimeLimits, type TimeLimits } from './time-limit.ts'
 
 export interface StoreOptions {
@@ -23,12 +23,12 @@ export interface StoreOptions {
  * S3 server yet.
  */
 export async function openStore(
-  url: string | StorePlace,
+  url: string | StoreLocation,
   environment: Environment,
   { clock = nodeClock, limits = defaultTimeLimits, isKnown = false }: StoreOptions = {},
 ): Promise<ObjectStore | null> {
-  const place = typeof url === 'string' ? parseStorePlace(url) : url
-  if (place instanceof BadPlace) throw new TidelogError('CONFIG', `the store's URL ${place.sentence}`)
+  const place = typeof url === 'string' ? parseStoreLocation(url) : url
+  if (place instanceof InvalidStoreLocation) throw new TidelogError('CONFIG', `the store's URL ${place.sentence}`)
   if (place.kind === 'off') return null
   if (place.kind === 'folder') {
     const { FolderStore } = await import('./folder.ts')
@@ -48,7 +48,7 @@ export async function volumeOf(path: string | undefined, clock: Clock): Promise<
 
 /** Creates the credential source. A configuration error is reported before any request is sent. */
 async function sourceFor(
-  { credentials, region }: S3Place,
+  { credentials, region }: S3Location,
   environment: Environment,
   clock: Clock,
 ): Promise<CredentialSource> {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { openStore } from './open.ts'
-import { BadPlace, bucketUrlOf, isGoogle, parseStorePlace, type S3Place, storeText } from './place.ts'
+import { bucketUrlOf, InvalidStoreLocation, isGoogle, parseStoreLocation, type S3Location, storeText } from './place.ts'
 
 describe('the place of a store', () => {
   it('is a bucket with a prefix, a folder, or off', () => {
-    assert.deepEqual(parseStorePlace('s3://logs/tide/a/?region=eu-west-1'), {
+    assert.deepEqual(parseStoreLocation('s3://logs/tide/a/?region=eu-west-1'), {
       kind: 's3',
       bucket: 'logs',
       prefix: 'tide/a/',
@@ -13,7 +13,7 @@ describe('the place of a store', () => {
       endpoint: null,
       credentials: 'environment',
     })
-    assert.deepEqual(parseStorePlace('s3://logs?endpoint=http://127.0.0.1:7070/'), {
+    assert.deepEqual(parseStoreLocation('s3://logs?endpoint=http://127.0.0.1:7070/'), {
       kind: 's3',
       bucket: 'logs',
       prefix: '',
@@ -21,8 +21,8 @@ describe('the place of a store', () => {
       endpoint: 'http://127.0.0.1:7070',
       credentials: 'environment',
     })
-    assert.deepEqual(parseStorePlace('./folder'), { kind: 'folder', path: './folder' })
-    assert.deepEqual(parseStorePlace('off'), { kind: 'off' })
+    assert.deepEqual(parseStoreLocation('./folder'), { kind: 'folder', path: './folder' })
+    assert.deepEqual(parseStoreLocation('off'), { kind: 'off' })
   })
 
   it('is written as it can be read again', () => {
@@ -35,17 +35,19 @@ describe('the place of a store', () => {
       './a b',
       'off',
     ]) {
-      const place = parseStorePlace(text)
-      assert.ok(!(place instanceof BadPlace))
-      assert.deepEqual(parseStorePlace(storeText(place)), place)
+      const place = parseStoreLocation(text)
+      assert.ok(!(place instanceof InvalidStoreLocation))
+      assert.deepEqual(parseStoreLocation(storeText(place)), place)
     }
   })
 
   it('is Google Cloud Storage by its name, or where the URL says so', () => {
     const endpoints = ['storage.googleapis.com', 'store.test&provider=gcs', 'store.test', 'notgoogleapis.com']
-    const found = endpoints.map(one => isGoogle(parseStorePlace(`s3://logs?endpoint=https://${one}`) as S3Place))
+    const found = endpoints.map(one => isGoogle(parseStoreLocation(`s3://logs?endpoint=https://${one}`) as S3Location))
     assert.deepEqual(found, [true, true, false, false])
-    assert.ok(parseStorePlace('s3://logs?endpoint=https://store.test&provider=other') instanceof BadPlace)
+    assert.ok(
+      parseStoreLocation('s3://logs?endpoint=https://store.test&provider=other') instanceof InvalidStoreLocation,
+    )
   })
 
   it('names the bucket in the host or in the path', () => {
@@ -56,8 +58,8 @@ describe('the place of a store', () => {
       's3://logs?endpoint=https://store.test:9000': 'https://store.test:9000/logs',
       's3://logs?endpoint=https://store.test:9000&addressing=virtual': 'https://logs.store.test:9000',
     })) {
-      const place = parseStorePlace(text)
-      assert.ok(!(place instanceof BadPlace) && place.kind === 's3')
+      const place = parseStoreLocation(text)
+      assert.ok(!(place instanceof InvalidStoreLocation) && place.kind === 's3')
       assert.equal(bucketUrlOf(place), url)
     }
   })
@@ -86,8 +88,8 @@ describe('the place of a store', () => {
       'file:///logs': /plain path/,
     }
     for (const [text, sentence] of Object.entries(wrong)) {
-      const place = parseStorePlace(text)
-      assert.ok(place instanceof BadPlace, `${text} is taken`)
+      const place = parseStoreLocation(text)
+      assert.ok(place instanceof InvalidStoreLocation, `${text} is taken`)
       assert.match(place.sentence, sentence)
     }
   })
@@ -104,8 +106,8 @@ describe('the place of a store', () => {
       `s3://logs?region=a&credentials=${secret}`,
       `http://me:${secret}@127.0.0.1:1`,
     ]) {
-      const place = parseStorePlace(text)
-      assert.ok(place instanceof BadPlace, `${text} is taken`)
+      const place = parseStoreLocation(text)
+      assert.ok(place instanceof InvalidStoreLocation, `${text} is taken`)
       assert.doesNotMatch(place.sentence, new RegExp(secret))
     }
   })

@@ -14,14 +14,14 @@
  */
 import { resolve, sep } from 'node:path'
 
-export type StorePlace = { readonly kind: 'off' } | FolderPlace | S3Place
+export type StoreLocation = { readonly kind: 'off' } | FolderLocation | S3Location
 
-export interface FolderPlace {
+export interface FolderLocation {
   readonly kind: 'folder'
   readonly path: string
 }
 
-export interface S3Place {
+export interface S3Location {
   readonly kind: 's3'
   readonly bucket: string
   /** Empty, or ends with a slash. */
@@ -40,7 +40,7 @@ const credentialSources = ['environment', 'file', 'web-identity', 'container'] a
 export type CredentialsFrom = (typeof credentialSources)[number]
 
 /** Why a text is not a valid store location, phrased as the end of a sentence. */
-export class BadPlace {
+export class InvalidStoreLocation {
   readonly sentence: string
   constructor(sentence: string) {
     this.sentence = sentence
@@ -53,90 +53,96 @@ export const regionPattern = /^[a-z0-9-]{1,40}$/
 const prefixBytesMax = 512
 const parameters: ReadonlySet<string> = new Set(['region', 'endpoint', 'addressing', 'provider', 'credentials'])
 
-export function parseStorePlace(text: string): StorePlace | BadPlace {
+export function parseStoreLocation(text: string): StoreLocation | InvalidStoreLocation {
   const trimmed = text.trim()
-  if (trimmed === '') return new BadPlace('names no store')
+  if (trimmed === '') return new InvalidStoreLocation('names no store')
   if (trimmed === 'off') return { kind: 'off' }
   if (/^s3:/i.test(trimmed)) return parseS3(trimmed)
-  if (/^file:/i.test(trimmed)) return new BadPlace('must be a plain path where it is a folder, as in ./folder')
+  if (/^file:/i.test(trimmed))
+    return new InvalidStoreLocation('must be a plain path where it is a folder, as in ./folder')
   const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(trimmed)?.[1]
   if (scheme !== undefined) {
     const hint = /^https?$/i.test(scheme) ? '; for a server write s3://BUCKET?endpoint=URL' : ''
-    return new BadPlace(`must begin with s3:// or be a folder, not ${scheme}://${hint}`)
+    return new InvalidStoreLocation(`must begin with s3:// or be a folder, not ${scheme}://${hint}`)
   }
-  return trimmed.includes('\0') ? new BadPlace('is not a folder') : { kind: 'folder', path: trimmed }
+  return trimmed.includes('\0') ? new InvalidStoreLocation('is not a folder') : { kind: 'folder', path: trimmed }
 }
 
 /** Whether the store is `folder` or lies below it. */
-export function liesIn(place: StorePlace | null, folder: string): boolean {
+export function liesIn(place: StoreLocation | null, folder: string): boolean {
   return place?.kind === 'folder' && `${resolve(place.path)}${sep}`.startsWith(`${resolve(folder)}${sep}`)
 }
 
-function parseS3(text: string): S3Place | BadPlace {
+function parseS3(text: string): S3Location | InvalidStoreLocation {
   const [, authority, path = '', query = ''] = /^s3:\/\/([^/?#]*)(\/[^?#]*)?(?:\?([^#]*))?$/i.exec(text) ?? []
-  if (authority === undefined) return new BadPlace('must have the form s3://BUCKET/PREFIX?region=REGION')
+  if (authority === undefined) return new InvalidStoreLocation('must have the form s3://BUCKET/PREFIX?region=REGION')
   if (authority.includes('@')) return credentialsInside('the part before @')
   if (!bucketPattern.test(authority)) {
-    return new BadPlace('names no bucket after s3:// (3 to 63 lowercase letters, digits, dots and hyphens)')
+    return new InvalidStoreLocation('names no bucket after s3:// (3 to 63 lowercase letters, digits, dots and hyphens)')
   }
   const prefix = decoded(path.replace(/^\/+|\/+$/g, ''))
   if (prefix === null || !isPrefix(prefix)) {
-    return new BadPlace('has a prefix with empty or odd parts; letters, digits and -_.= with single slashes are fine')
+    return new InvalidStoreLocation(
+      'has a prefix with empty or odd parts; letters, digits and -_.= with single slashes are fine',
+    )
   }
   const given = new Map<string, string>()
   for (const [name, value] of new URLSearchParams(query)) {
     if (/key|secret|token|password|user/i.test(name)) return credentialsInside(`the parameter ${shownName(name)}`)
     if (!parameters.has(name)) {
-      return new BadPlace(
+      return new InvalidStoreLocation(
         `has an unknown parameter ${shownName(name)}; there are region, endpoint, addressing, provider and credentials`,
       )
     }
-    if (given.has(name)) return new BadPlace(`has the parameter ${name} twice`)
+    if (given.has(name)) return new InvalidStoreLocation(`has the parameter ${name} twice`)
     given.set(name, value)
   }
   return withParameters({ bucket: authority, prefix: prefix === '' ? '' : `${prefix}/` }, given)
 }
 
 function withParameters(
-  { bucket, prefix }: Pick<S3Place, 'bucket' | 'prefix'>,
+  { bucket, prefix }: Pick<S3Location, 'bucket' | 'prefix'>,
   given: ReadonlyMap<string, string>,
-): S3Place | BadPlace {
+): S3Location | InvalidStoreLocation {
   const named = given.get('credentials') ?? 'environment'
   const credentials = credentialSources.find(source => source === named)
   // Do not quote the value: the user may have put a key there.
-  if (credentials === undefined) return new BadPlace(`has credentials= without one of ${credentialSources.join(', ')}`)
+  if (credentials === undefined)
+    return new InvalidStoreLocation(`has credentials= without one of ${credentialSources.join(', ')}`)
   const endpoint = given.has('endpoint') ? parseEndpoint(given.get('endpoint') ?? '') : null
-  if (endpoint instanceof BadPlace) return endpoint
+  if (endpoint instanceof InvalidStoreLocation) return endpoint
   const region = given.get('region') ?? (endpoint === null ? undefined : 'us-east-1')
   if (region === undefined)
-    return new BadPlace('lacks its region: add ?region=eu-west-1, or whichever the bucket is in')
-  if (!regionPattern.test(region)) return new BadPlace('has an invalid region; a region looks like eu-west-1')
+    return new InvalidStoreLocation('lacks its region: add ?region=eu-west-1, or whichever the bucket is in')
+  if (!regionPattern.test(region))
+    return new InvalidStoreLocation('has an invalid region; a region looks like eu-west-1')
   const provider = given.get('provider')
   if (provider !== undefined && (provider !== 'gcs' || endpoint === null))
-    return new BadPlace('has provider= without gcs, or without endpoint=')
-  const place: S3Place = { kind: 's3', bucket, prefix, region, endpoint, credentials, ...(provider && { provider }) }
+    return new InvalidStoreLocation('has provider= without gcs, or without endpoint=')
+  const place: S3Location = { kind: 's3', bucket, prefix, region, endpoint, credentials, ...(provider && { provider }) }
   const addressing = given.get('addressing')
   if (addressing === undefined) return place
-  if (addressing !== 'virtual' && addressing !== 'path') return new BadPlace('has addressing= without virtual or path')
+  if (addressing !== 'virtual' && addressing !== 'path')
+    return new InvalidStoreLocation('has addressing= without virtual or path')
   if (addressing === 'virtual' && endpoint !== null && /^\[|^[\d.]+$/.test(new URL(endpoint).hostname))
-    return new BadPlace('has addressing=virtual, which needs a host name in endpoint=, not an IP address')
+    return new InvalidStoreLocation('has addressing=virtual, which needs a host name in endpoint=, not an IP address')
   return { ...place, addressing }
 }
 
-function parseEndpoint(text: string): string | BadPlace {
+function parseEndpoint(text: string): string | InvalidStoreLocation {
   const url = URL.parse(text)
   if (url === null || !/^https?:$/.test(url.protocol)) {
-    return new BadPlace('has an invalid endpoint; an endpoint looks like http://127.0.0.1:7070')
+    return new InvalidStoreLocation('has an invalid endpoint; an endpoint looks like http://127.0.0.1:7070')
   }
   if (url.username !== '' || url.password !== '') return credentialsInside('the endpoint')
   if (url.pathname !== '/' || url.search !== '' || url.hash !== '') {
-    return new BadPlace('has an endpoint with more than scheme, host and port')
+    return new InvalidStoreLocation('has an endpoint with more than scheme, host and port')
   }
   return url.origin
 }
 
-function credentialsInside(where: string): BadPlace {
-  return new BadPlace(
+function credentialsInside(where: string): InvalidStoreLocation {
+  return new InvalidStoreLocation(
     `holds credentials (${where}), which others can read there: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment`,
   )
 }
@@ -160,7 +166,7 @@ function isPrefix(prefix: string): boolean {
 }
 
 /** Formats the location for display and storage. The result never contains a secret. */
-export function storeText(place: StorePlace): string {
+export function storeText(place: StoreLocation): string {
   if (place.kind === 'off') return 'off'
   if (place.kind === 'folder') return place.path
   const { bucket, prefix, region, endpoint, addressing, provider, credentials } = place
@@ -174,14 +180,14 @@ export function storeText(place: StorePlace): string {
  * The URL of the bucket, without a trailing slash. By default the bucket goes into the host name only for Amazon S3,
  * and only if it has no dots. Amazon's wildcard certificates do not cover bucket names with dots.
  */
-export function bucketUrlOf({ bucket, region, endpoint, addressing }: S3Place): string {
+export function bucketUrlOf({ bucket, region, endpoint, addressing }: S3Location): string {
   const origin = endpoint ?? amazonOrigin('s3', region)
   const style = addressing ?? (endpoint === null && !bucket.includes('.') ? 'virtual' : 'path')
   return style === 'virtual' ? origin.replace('://', `://${bucket}.`) : `${origin}/${bucket}`
 }
 
 /** Whether the store is Google Cloud Storage: either at a Google host name, or declared with `provider=gcs`. */
-export function isGoogle({ endpoint, provider }: S3Place): boolean {
+export function isGoogle({ endpoint, provider }: S3Location): boolean {
   return provider === 'gcs' || (endpoint !== null && new URL(endpoint).hostname.endsWith('.googleapis.com'))
 }
 

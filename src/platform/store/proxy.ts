@@ -9,14 +9,14 @@ import * as http from 'node:http'
 import * as https from 'node:https'
 import { BlockList, isIP } from 'node:net'
 import { TidelogError } from '../../base/errors.ts'
-import { type Environment, readName } from './credentials.ts'
+import { type Environment, readVariable } from './credentials.ts'
 
 /**
  * Returns null for a direct connection. Throws `CONFIG` for an invalid `HTTPS_PROXY`, without quoting the value, which
  * may hold a password.
  */
 export function proxyFor(target: URL, environment: Environment): URL | null {
-  const read = (name: string) => readName(environment, name.toLowerCase()) || readName(environment, name)
+  const read = (name: string) => readVariable(environment, name.toLowerCase()) || readVariable(environment, name)
   const text = read('HTTPS_PROXY')
   if (target.protocol !== 'https:' || text === '') return null
   const exceptions = read('NO_PROXY')

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { PooledBuffer } from '../../base/buffer-pool.ts'
 import type { Rope } from '../../base/rope.ts'
 
-export interface S3Answer {
+export interface S3Response {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: Rope

@@ -16,12 +16,12 @@ import { emptyRope, type Rope, ropeFrom } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isLong, sendLong } from '../sockets/large-writes.ts'
 import type { CredentialSource, Credentials } from './credentials.ts'
-import { DirectGets } from './direct-gets.ts'
+import { DirectGetClient } from './direct-gets.ts'
 import { signForGoogle } from './google.ts'
 import { agentFor, proxyFailure } from './proxy.ts'
-import type { S3Answer } from './s3-answer.ts'
+import type { S3Response } from './s3-answer.ts'
 import { failureOf } from './s3-errors.ts'
-import { limitMsOf, SilenceTimer, type TimeLimits } from './time-limit.ts'
+import { InactivityTimer, limitMsOf, type TimeLimits } from './time-limit.ts'
 
 export interface S3Server {
   readonly url: URL
@@ -72,7 +72,7 @@ export class S3Connection {
   readonly #limits: TimeLimits
   readonly #agent: http.Agent
   readonly #send: typeof http.request
-  readonly #direct: DirectGets
+  readonly #direct: DirectGetClient
   /** The signer's cache of signing keys. A key is valid for one day. */
   readonly #signingKeys = new Map<string, ArrayBuffer>()
 
@@ -85,7 +85,7 @@ export class S3Connection {
     const options = { keepAlive: true, maxSockets: socketsMax, maxFreeSockets: freeSocketsMax, timeout: idleMsMax }
     this.#agent = agentFor(url, proxy, options)
     this.#send = url.protocol === 'https:' ? https.request : http.request
-    this.#direct = new DirectGets(new BufferPool(idleBytesMax), clock, idleMsMax)
+    this.#direct = new DirectGetClient(new BufferPool(idleBytesMax), clock, idleMsMax)
   }
 
   /** The secrets that a server may echo in a response, and that must be redacted from messages. */
@@ -94,10 +94,10 @@ export class S3Connection {
     return [secretAccessKey, sessionToken ?? '', accessKeyId]
   }
 
-  async ask(request: S3Request): Promise<S3Answer> {
+  async ask(request: S3Request): Promise<S3Response> {
     const { url, headers } = await this.#sign(request)
     const { pieces, doing } = request
-    // `DirectGets` opens its own connections, which would bypass the proxy.
+    // `DirectGetClient` opens its own connections, which would bypass the proxy.
     if (pieces === undefined || this.#proxy !== null) return this.#exchange(request, url, headers)
     const answer = await this.#direct.get({ url, headers, pieces, silenceMsMax: this.#limits.baseMs, doing })
     if (answer === null) return this.#exchange(request, url, headers)
@@ -130,10 +130,10 @@ export class S3Connection {
     return { url: signed.url, headers: Object.fromEntries(signed.headers) }
   }
 
-  #exchange(request: S3Request, url: URL, headers: Record<string, string>): Promise<S3Answer> {
+  #exchange(request: S3Request, url: URL, headers: Record<string, string>): Promise<S3Response> {
     const { method, body = emptyRope, answerBytesMax, doing, signal } = request
     if (signal?.aborted === true) return Promise.reject(cancelled(doing))
-    const { promise, resolve, reject } = Promise.withResolvers<S3Answer>()
+    const { promise, resolve, reject } = Promise.withResolvers<S3Response>()
     const uploadMs = limitMsOf(this.#limits, Math.min(body.length, unseenBytesMax))
     const sent = this.#send(url, {
       method,
@@ -161,14 +161,14 @@ export class S3Connection {
       )
       sent.destroy()
     }
-    const silence = new SilenceTimer(this.#clock, this.#limits.baseMs, fail)
+    const silence = new InactivityTimer(this.#clock, this.#limits.baseMs, fail)
     signal?.addEventListener('abort', () => fail(cancelled(doing)), { once: true })
     sent.on('error', error => fail(this.#proxy === null ? error : proxyFailure(error, this.#proxy)))
     sent.on('response', response => {
       isResponding = true
       progress()
       response.on('data', progress)
-      collect(response, isGood(response.statusCode ?? 0) ? answerBytesMax : errorBytesMax).then(bytes => {
+      collect(response, isSuccessStatus(response.statusCode ?? 0) ? answerBytesMax : errorBytesMax).then(bytes => {
         silence.cancel()
         resolve({ status: response.statusCode ?? 0, headers: response.headers, body: bytes })
       }, fail)
@@ -185,7 +185,7 @@ export class S3Connection {
 
 const cancelled = (doing: string) => new TidelogError('CLOSED', `${doing} was cancelled`)
 
-export const isGood = (status: number) => status >= 200 && status < 300
+export const isSuccessStatus = (status: number) => status >= 200 && status < 300
 
 /** A failure is reported by the request's `error` event. */
 function sendBody(sent: http.ClientRequest, body: Rope, onProgress: () => void): void {

@@ -5,7 +5,7 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { StoreErrorCode } from '../../io/object-store.ts'
-import type { S3Answer } from './s3-answer.ts'
+import type { S3Response } from './s3-answer.ts'
 import { reasonIn, textIn } from './s3-xml.ts'
 
 /**
@@ -43,7 +43,7 @@ function meaningOf(status: number, code: string): StoreErrorCode {
   return status >= 500 && status !== 501 ? 'STORE_BUSY' : 'STORE_UNFIT'
 }
 
-export const isNotImplemented = ({ status, body }: S3Answer): boolean =>
+export const isNotImplemented = ({ status, body }: S3Response): boolean =>
   status === 501 || (status === 400 && textIn(flattenRope(body).toString('utf8'), 'Code') === 'NotImplemented')
 
 const wordsMax = 200
@@ -52,7 +52,7 @@ const wordsMax = 200
  * Builds an error that quotes the store's own message. Secrets are redacted, because servers echo keys in their
  * messages.
  */
-export function refusalOf(answer: S3Answer, doing: string, secrets: readonly string[]): TidelogError {
+export function refusalOf(answer: S3Response, doing: string, secrets: readonly string[]): TidelogError {
   const text = flattenRope(answer.body).toString('utf8')
   const code = textIn(text, 'Code') ?? ''
   const region = answer.headers['x-amz-bucket-region']

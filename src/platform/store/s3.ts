@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
-import { sideBySide } from '../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../base/side-by-side.ts'
 import type { Clock } from '../../io/clock.ts'
 import {
   isDenied,
@@ -16,9 +16,9 @@ import {
 import type { CredentialSource } from './credentials.ts'
 import { onlyNewAtGoogle } from './google.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
-import { bucketUrlOf, isGoogle, type S3Place } from './place.ts'
-import type { S3Answer } from './s3-answer.ts'
-import { isGood, S3Connection, type S3Request } from './s3-connection.ts'
+import { bucketUrlOf, isGoogle, type S3Location } from './place.ts'
+import type { S3Response } from './s3-answer.ts'
+import { isSuccessStatus, S3Connection, type S3Request } from './s3-connection.ts'
 import { isNotImplemented, printable, refusalOf } from './s3-errors.ts'
 import { readList, readRemoval, removalOf } from './s3-xml.ts'
 import type { TimeLimits } from './time-limit.ts'
@@ -44,7 +44,7 @@ export class S3Store implements ObjectStore {
   /** Features that the server has reported as not implemented. They are not requested again. */
   readonly #lacks = { checksums: false, bulkDeletes: false }
 
-  constructor(place: S3Place, credentials: CredentialSource, proxy: URL | null, clock: Clock, limits: TimeLimits) {
+  constructor(place: S3Location, credentials: CredentialSource, proxy: URL | null, clock: Clock, limits: TimeLimits) {
     this.#bucketUrl = bucketUrlOf(place)
     this.#prefix = place.prefix
     this.#isGoogle = isGoogle(place)
@@ -127,7 +127,7 @@ export class S3Store implements ObjectStore {
     return { bytes: answer.body, size: answer.body.length }
   }
 
-  #getRange(key: string, range: string, length: number, pieces?: readonly number[]): Promise<S3Answer> {
+  #getRange(key: string, range: string, length: number, pieces?: readonly number[]): Promise<S3Response> {
     return this.#askTwice({
       method: 'GET',
       url: this.#urlOf(key),
@@ -204,7 +204,7 @@ export class S3Store implements ObjectStore {
    */
   async #removeEach(keys: readonly string[]): Promise<readonly string[]> {
     const left: string[] = []
-    await sideBySide(singleDeletesMax, keys, async key => {
+    await forEachConcurrently(singleDeletesMax, keys, async key => {
       const request = {
         method: 'DELETE',
         url: this.#urlOf(key),
@@ -212,7 +212,7 @@ export class S3Store implements ObjectStore {
         doing: removing,
       } as const
       const answer = await this.#askTwice(request)
-      if (isGood(answer.status)) return
+      if (isSuccessStatus(answer.status)) return
       const refusal = refusalOf(answer, removing, this.#connection.secrets)
       if (refusal.code === 'STORE_BUSY') left.push(key)
       else if (refusal.code !== 'STORE_MISSING') throw refusal
@@ -233,7 +233,7 @@ export class S3Store implements ObjectStore {
   }
 
   /** Sends a request that is safe to repeat. Throws on an error status. */
-  async #ask(request: S3Request): Promise<S3Answer> {
+  async #ask(request: S3Request): Promise<S3Response> {
     const answer = await this.#askTwice(request)
     this.#expectGood(answer, request.doing)
     return answer
@@ -243,7 +243,7 @@ export class S3Store implements ObjectStore {
    * Retries once after a quick failure, because a server may close a keep-alive connection just as it is reused. Only
    * reads and deletes use this. A put reports the failure to its caller instead.
    */
-  async #askTwice(request: S3Request): Promise<S3Answer> {
+  async #askTwice(request: S3Request): Promise<S3Response> {
     const beganMs = this.#clock.monotonicMs()
     try {
       return await this.#connection.ask(request)
@@ -254,8 +254,8 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  #expectGood(answer: S3Answer, doing: string): void {
-    if (!isGood(answer.status)) throw refusalOf(answer, doing, this.#connection.secrets)
+  #expectGood(answer: S3Response, doing: string): void {
+    if (!isSuccessStatus(answer.status)) throw refusalOf(answer, doing, this.#connection.secrets)
   }
 }
 
@@ -266,7 +266,7 @@ const quickMsMax = 1_000
  * Returns the body's position in the object, and the object's size. A server may ignore the range and send all of a
  * short object.
  */
-function placeOf(answer: S3Answer): { readonly from: number; readonly size: number } {
+function placeOf(answer: S3Response): { readonly from: number; readonly size: number } {
   if (answer.status !== 206) return { from: 0, size: answer.body.length }
   const [, from, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(answer.headers['content-range'] ?? '') ?? []
   if (size === undefined) throw new TidelogError('STORE_UNFIT', 'the store does not say which range it sends')

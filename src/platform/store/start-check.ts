@@ -21,7 +21,7 @@ export interface KnownStore {
   readonly isJoining: boolean
 }
 
-export class StartCheck {
+export class StoreStartCheck {
   readonly #store: ObjectStore
   readonly #clock: Clock
   readonly #beganMs: number

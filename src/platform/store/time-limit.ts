@@ -23,7 +23,7 @@ export function limitMsOf({ baseMs, perMebibyteMs }: TimeLimits, unseenBytes: nu
  * An inactivity timer: calls `onSilence` once if there is no progress within the limit. `progress` does not reset the
  * underlying timer, because it is called for every chunk.
  */
-export class SilenceTimer {
+export class InactivityTimer {
   readonly #clock: Clock
   readonly #baseMs: number
   readonly #onSilence: (error: Error) => void

@@ -4,7 +4,13 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
-import { type CredentialSource, demandNames, type Environment, RenewedCredentials, readName } from './credentials.ts'
+import {
+  type CredentialSource,
+  type Environment,
+  RenewedCredentials,
+  readVariable,
+  requireVariables,
+} from './credentials.ts'
 import { CredentialsEndpoint, readToken } from './credentials-endpoint.ts'
 import { amazonOrigin, regionPattern } from './place.ts'
 import { reasonIn, textIn } from './s3-xml.ts'
@@ -12,7 +18,11 @@ import { reasonIn, textIn } from './s3-xml.ts'
 const amazonRolePattern = /^arn:aws[a-z-]*:iam::\d{12}:role\//
 
 export function credentialsOfIdentity(environment: Environment, bucketRegion: string, clock: Clock): CredentialSource {
-  const given = demandNames(environment, ['AWS_WEB_IDENTITY_TOKEN_FILE', 'AWS_ROLE_ARN'], 'credentials=web-identity')
+  const given = requireVariables(
+    environment,
+    ['AWS_WEB_IDENTITY_TOKEN_FILE', 'AWS_ROLE_ARN'],
+    'credentials=web-identity',
+  )
   const endpoint = new CredentialsEndpoint(stsEndpointOf(environment, bucketRegion), environment, clock)
   return new RenewedCredentials(async () => {
     const token = await readToken(given.AWS_WEB_IDENTITY_TOKEN_FILE)
@@ -20,7 +30,7 @@ export function credentialsOfIdentity(environment: Environment, bucketRegion: st
       Action: 'AssumeRoleWithWebIdentity',
       Version: '2011-06-15',
       RoleArn: given.AWS_ROLE_ARN,
-      RoleSessionName: readName(environment, 'AWS_ROLE_SESSION_NAME') || 'tidelog',
+      RoleSessionName: readVariable(environment, 'AWS_ROLE_SESSION_NAME') || 'tidelog',
       WebIdentityToken: token,
     })
     const { status, text } = await endpoint.request({ 'content-type': 'application/x-www-form-urlencoded' }, `${form}`)
@@ -38,19 +48,19 @@ export function credentialsOfIdentity(environment: Environment, bucketRegion: st
  * that no other provider's token is sent there.
  */
 export function stsEndpointOf(environment: Environment, bucketRegion: string): URL {
-  const firstSet = (...names: string[]) => names.find(name => readName(environment, name) !== '')
+  const firstSet = (...names: string[]) => names.find(name => readVariable(environment, name) !== '')
   const endpointName = firstSet('AWS_ENDPOINT_URL_STS', 'AWS_ENDPOINT_URL')
   if (endpointName !== undefined) {
-    const url = URL.parse(readName(environment, endpointName))
+    const url = URL.parse(readVariable(environment, endpointName))
     if (url !== null && /^https?:$/.test(url.protocol)) return url
     throw new TidelogError('CONFIG', `${endpointName} must be a URL such as https://sts.eu-west-1.amazonaws.com`)
   }
-  if (!amazonRolePattern.test(readName(environment, 'AWS_ROLE_ARN'))) {
+  if (!amazonRolePattern.test(readVariable(environment, 'AWS_ROLE_ARN'))) {
     const why = 'AWS_ROLE_ARN is not a role of an AWS account (arn:aws:iam::111122223333:role/NAME)'
     throw new TidelogError('CONFIG', `${why}: correct it, or name its token service in AWS_ENDPOINT_URL_STS`)
   }
   const regionName = firstSet('AWS_REGION', 'AWS_DEFAULT_REGION')
-  const region = regionName === undefined ? bucketRegion : readName(environment, regionName)
+  const region = regionName === undefined ? bucketRegion : readVariable(environment, regionName)
   if (!regionPattern.test(region)) throw new TidelogError('CONFIG', `${regionName} must be a region such as eu-west-1`)
   return new URL(amazonOrigin('sts', region))
 }

@@ -2,19 +2,19 @@
  * Caches a gateway to the broker for each recent caller. A gateway holds the caller's cached ACL results and its
  * round-robin position among partitions.
  */
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import type { Broker } from '../../broker/broker.ts'
-import type { Door } from '../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../broker/gateway/gateway.ts'
 import type { Caller } from './caller.ts'
 
 const callersMax = 1_000
 
 export class CallerGateways {
   #broker: Broker | null = null
-  #byCaller = new NewestMap<string, Door>(callersMax)
+  #byCaller = new BoundedMap<string, Gateway>(callersMax)
 
-  of(broker: Broker, { principal, clientHost, alias }: Caller): Door {
-    if (this.#broker !== broker) this.#byCaller = new NewestMap(callersMax)
+  of(broker: Broker, { principal, clientHost, alias }: Caller): Gateway {
+    if (this.#broker !== broker) this.#byCaller = new BoundedMap(callersMax)
     this.#broker = broker
     const key = JSON.stringify([clientHost, principal, alias])
     const gateway = this.#byCaller.get(key) ?? broker.door(principal, clientHost, alias)

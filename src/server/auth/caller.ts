@@ -1,7 +1,7 @@
 /** The principal and the host of a client that does not use the Kafka protocol. ACLs are checked against them. */
 import type { Socket } from 'node:net'
 import { kafkaHost, plainHost } from '../../platform/sockets/address.ts'
-import type { Authenticator, Login, LoginPlace } from '../../security/authentication.ts'
+import type { Authenticator, ClientOrigin, Login } from '../../security/authentication.ts'
 import { anonymous, type Identity } from '../../security/principal.ts'
 
 export interface Caller extends Identity {
@@ -10,30 +10,30 @@ export interface Caller extends Identity {
 }
 
 /** A client that may still have to authenticate. */
-export interface Visitor extends Caller {
-  readonly place: LoginPlace
+export interface ClientContext extends Caller {
+  readonly place: ClientOrigin
   /** Null if the client has not authenticated, or has only a certificate. */
   readonly login: Login | null
 }
 
 /** `identity` comes from the client's certificate, and is null without one. */
-export function visitorOn(socket: Socket, identity: Identity | null): Visitor {
+export function clientContextOn(socket: Socket, identity: Identity | null): ClientContext {
   const clientHost = kafkaHost(plainHost(socket.remoteAddress ?? ''))
-  return visitorFrom({ principal: anonymous, ...identity, clientHost }, 'encrypted' in socket)
+  return clientContextFrom({ principal: anonymous, ...identity, clientHost }, 'encrypted' in socket)
 }
 
-export function visitorFrom({ principal, alias, clientHost }: Caller, isEncrypted: boolean): Visitor {
+export function clientContextFrom({ principal, alias, clientHost }: Caller, isEncrypted: boolean): ClientContext {
   const address = clientHost.slice(1)
   const isHere = address.startsWith('127.') || address === '0:0:0:0:0:0:0:1'
   return { principal, alias, clientHost, place: { address, isPrivate: isEncrypted || isHere }, login: null }
 }
 
 /** Whether the client must authenticate before any request is served. */
-export function isStranger({ principal }: Caller, { mechanisms }: Authenticator): boolean {
+export function mustAuthenticate({ principal }: Caller, { mechanisms }: Authenticator): boolean {
   return principal === anonymous && mechanisms !== null
 }
 
-export const asUser = (visitor: Visitor, login: Login): Visitor => ({
+export const asUser = (visitor: ClientContext, login: Login): ClientContext => ({
   ...visitor,
   principal: login.principal,
   alias: undefined,

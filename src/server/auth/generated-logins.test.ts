@@ -20,9 +20,9 @@ import { encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import { KafkaLogins } from '../kafka/sasl.ts'
-import { LoginLog } from '../logging/authentication-log.ts'
-import { SignedTokens } from './tokens.ts'
+import { KafkaSaslService } from '../kafka/sasl.ts'
+import { AuthenticationLog } from '../logging/authentication-log.ts'
+import { OAuthTokenValidator } from './tokens.ts'
 
 const clock = new ManualClock()
 const silent = pino({ level: 'silent' })
@@ -43,7 +43,7 @@ before(async () => {
     'sasl.oauthbearer.expected.audience': 'tidelog',
   }).settings
   assert.ok(tokens !== null)
-  signed = new SignedTokens(tokens, clock, silent)
+  signed = new OAuthTokenValidator(tokens, clock, silent)
   credentials = Object.fromEntries((await keysOf('right', new Prng(1))).map(keys => [keys.mechanism, keys]))
 })
 after(() => dir[Symbol.asyncDispose]())
@@ -60,7 +60,7 @@ async function converse(frames: readonly Rope[], tokens = signed) {
   const users = new Map([['alice', { credentials }]])
   const onRefusal = (_: string, why: string) => void refusals.push(why)
   const parts = { users: () => users, clock, random: new Prng(1), failureDelayMs: 0, tokens, onRefusal }
-  const logins = new KafkaLogins({
+  const logins = new KafkaSaslService({
     service: {
       answerSize: () => 'small',
       async answer(frame, connection) {
@@ -74,7 +74,7 @@ async function converse(frames: readonly Rope[], tokens = signed) {
     isEncrypted: true,
     sessionMsMax: 0,
     clock,
-    log: new LoginLog(silent, clock),
+    log: new AuthenticationLog(silent, clock),
   })
   const connection = { ...testConnection }
   for (const frame of [...frames, frameOf(apis.metadata, 1, { topics: [] })]) {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Clock } from '../../io/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
-import { Sessions, sessionBounds } from './sessions.ts'
+import { ConsoleSessions, sessionBounds } from './sessions.ts'
 
 const { lifeMsMax, unusedMsMax, perUserMax, sessionsMax } = sessionBounds
 
 function open(reauthMs = 0) {
   const time = { nowMs: 0 }
-  const sessions = new Sessions({ clock: { nowMs: () => time.nowMs } as Clock, random: nodeRandom, reauthMs })
+  const sessions = new ConsoleSessions({ clock: { nowMs: () => time.nowMs } as Clock, random: nodeRandom, reauthMs })
   const begin = (user: string, expiresAtMs: number | null = null) =>
     sessions.begin({ login: { principal: `User:${user}`, mechanism: 'PLAIN', expiresAtMs }, credentials: null })
   return { time, sessions, begin, isOpen: ({ secret }: { secret: string }) => sessions.find(secret) !== null }

@@ -28,19 +28,19 @@ export interface Session extends Proof {
   readonly expiresAtMs: number
 }
 
-export interface SessionParts {
+export interface SessionDeps {
   readonly clock: Clock
   readonly random: Random
   /** `connections.max.reauth.ms`; 0 for no limit. */
   readonly reauthMs: number
 }
 
-export class Sessions {
-  readonly #parts: SessionParts
+export class ConsoleSessions {
+  readonly #parts: SessionDeps
   /** By ID, the least recently used first. */
   readonly #open = new Map<string, { readonly session: Session; readonly usedAtMs: number }>()
 
-  constructor(parts: SessionParts) {
+  constructor(parts: SessionDeps) {
     this.#parts = parts
   }
 

@@ -12,7 +12,7 @@ import { tempDir } from '../../../test/support/temp-dir.ts'
 import { TokenIssuer } from '../../../test/support/tokens.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { SignedTokens } from './tokens.ts'
+import { OAuthTokenValidator } from './tokens.ts'
 
 const [first, second] = [new TokenIssuer('first'), new TokenIssuer('second')]
 const hourMs = 3_600_000
@@ -22,7 +22,7 @@ function brokerWith(url: string) {
   const lines: string[] = []
   const { tokens: settings } = brokerConfigs({ 'sasl.oauthbearer.jwks.endpoint.url': url }).settings
   assert.ok(settings !== null)
-  const tokens = new SignedTokens(settings, clock, pino({}, { write: line => void lines.push(line) }))
+  const tokens = new OAuthTokenValidator(settings, clock, pino({}, { write: line => void lines.push(line) }))
   /** The principal, or the name of the error. */
   const outcome = (issuer: TokenIssuer) =>
     tokens.check(issuer.token({ sub: 'alice', exp: clock.nowMs() / 1000 + 60 })).then(
@@ -59,7 +59,7 @@ it('keeps the last keys during an outage, says so once, and takes the new ones a
   for (let hour = 0; hour < 3; hour++) {
     clock.advance(hourMs)
     assert.equal(await outcome(first), 'User:alice')
-    assert.equal(await outcome(second), 'TooBusy')
+    assert.equal(await outcome(second), 'AuthenticationBusy')
   }
   assert.equal(provider.requests, 4)
   assert.equal(lines.length, 1)
@@ -73,7 +73,7 @@ it('keeps the last keys during an outage, says so once, and takes the new ones a
 it('has clients retry until the first keys arrive', async t => {
   const provider = await providerOf(t, null)
   const { clock, outcome } = brokerWith(provider.url)
-  assert.equal(await outcome(first), 'TooBusy')
+  assert.equal(await outcome(first), 'AuthenticationBusy')
   provider.keySet = first.keySet
   clock.advance(10_000)
   assert.equal(await outcome(first), 'User:alice')

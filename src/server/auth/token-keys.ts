@@ -5,7 +5,7 @@
 import { createLocalJWKSet, createRemoteJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose'
 import type { Clock } from '../../io/clock.ts'
 import { readText } from '../../platform/read-text.ts'
-import { TooBusy } from '../../security/authentication.ts'
+import { AuthenticationBusy } from '../../security/authentication.ts'
 import type { Logger } from '../logging/log.ts'
 
 const fileAgeMsMax = 10_000
@@ -32,7 +32,7 @@ export class TokenKeys {
     void this.#refreshAfter(0)
   }
 
-  /** Rejects with `TooBusy`, which clients retry, when the key may be in a set that cannot be loaded now. */
+  /** Rejects with `AuthenticationBusy`, which clients retry, when the key may be in a set that cannot be loaded now. */
   readonly find: JWTVerifyGetKey = async (...token) => {
     // During an outage a token with a known key does not wait for each attempt to time out.
     if (this.#isFailing) void this.#refreshAfter(pauseMs)
@@ -44,7 +44,7 @@ export class TokenKeys {
     }
     await this.#refreshAfter(pauseMs)
     if (this.#keys !== null && !this.#isFailing) return this.#keys(...token)
-    throw new TooBusy('The keys that sign tokens cannot be loaded; try again later')
+    throw new AuthenticationBusy('The keys that sign tokens cannot be loaded; try again later')
   }
 
   get #ageMs(): number {

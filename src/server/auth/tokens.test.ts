@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { pino } from 'pino'
 import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { SignedTokens } from './tokens.ts'
+import { OAuthTokenValidator } from './tokens.ts'
 
 const url = 'sasl.oauthbearer.jwks.endpoint.url'
 const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
@@ -28,7 +28,7 @@ function tokenOf(claims: object, header: object = { alg: 'ES256', kid: 'one' }, 
 function tokensWith(configs: Record<string, string>, clock: ManualClock) {
   const { tokens } = brokerConfigs(configs).settings
   assert.ok(tokens !== null)
-  return new SignedTokens(tokens, clock, pino({ level: 'silent' }))
+  return new OAuthTokenValidator(tokens, clock, pino({ level: 'silent' }))
 }
 
 test('a token lets in whom it names, until it runs out, if the right one has signed it for us', async () => {

@@ -6,7 +6,7 @@
 import { jwtVerify } from 'jose'
 import type { TokenSettings } from '../../config/configs.ts'
 import type { Clock } from '../../io/clock.ts'
-import { AuthenticationFailed, TooBusy } from '../../security/authentication.ts'
+import { AuthenticationBusy, AuthenticationFailed } from '../../security/authentication.ts'
 import { principalOf } from '../../security/principal.ts'
 import type { Tokens } from '../../security/users.ts'
 import type { Logger } from '../logging/log.ts'
@@ -16,7 +16,7 @@ import { TokenKeys } from './token-keys.ts'
 const algorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA']
 const tokenCharsMax = 16_384
 
-export class SignedTokens implements Tokens {
+export class OAuthTokenValidator implements Tokens {
   readonly #settings: TokenSettings
   readonly #clock: Clock
   readonly #keys: TokenKeys
@@ -38,7 +38,7 @@ export class SignedTokens implements Tokens {
       ...(issuer === null ? {} : { issuer }),
       ...(audience.length === 0 ? {} : { audience: [...audience] }),
     }).catch((error: unknown) => {
-      throw error instanceof TooBusy ? error : new AuthenticationFailed(refusal().message, { cause: error })
+      throw error instanceof AuthenticationBusy ? error : new AuthenticationFailed(refusal().message, { cause: error })
     })
     const { exp = 0, [nameClaim]: name } = verified.payload
     if (typeof name !== 'string' || name === '') throw refusal()

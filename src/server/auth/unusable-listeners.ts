@@ -1,12 +1,12 @@
 /** SASL listeners at which no client can authenticate. They open all the same, since users can be added while the broker runs. */
 import { isLoopback } from '../../platform/sockets/address.ts'
-import { asksLogin, type KafkaListener } from '../settings/kafka-listeners.ts'
+import { isSaslProtocol, type KafkaListener } from '../settings/kafka-listeners.ts'
 import type { Settings } from '../settings/types.ts'
 
 /** Returns one warning for each such listener. */
 export function unusableListeners(settings: Pick<Settings, 'listeners' | 'broker'>, hasUsers: boolean): string[] {
   return (settings.listeners ?? []).flatMap(listener => {
-    const why = asksLogin(listener.protocol) ? whyUnusable(listener, settings.broker, hasUsers) : null
+    const why = isSaslProtocol(listener.protocol) ? whyUnusable(listener, settings.broker, hasUsers) : null
     return why === null ? [] : [`no client can authenticate at the listener ${listener.name}${why}`]
   })
 }

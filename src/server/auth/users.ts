@@ -13,20 +13,20 @@ import type { Authenticator } from '../../security/authentication.ts'
 import { anyAudience } from '../../security/bearer.ts'
 import { credentialOf, keysOf, saltPassword, scramMechanisms } from '../../security/scram.ts'
 import { type Tokens, UserAuthenticator } from '../../security/users.ts'
-import type { LoginLog } from '../logging/authentication-log.ts'
+import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import type { Logger } from '../logging/log.ts'
 import type { Settings } from '../settings/types.ts'
 import { unusableListeners } from './unusable-listeners.ts'
 
-interface UserParts {
+interface UserDeps {
   readonly settings: Settings
   readonly log: Logger
-  readonly loginLog: LoginLog
+  readonly loginLog: AuthenticationLog
   readonly health: { warnOfSetting(warning: typeof anyAudience): void }
 }
 
 /** `store` is called on every use, because the node may switch to another state of its disk. */
-export function openUsers(store: () => SecurityStore, { settings, loginLog, log, health }: UserParts): Authenticator {
+export function openUsers(store: () => SecurityStore, { settings, loginLog, log, health }: UserDeps): Authenticator {
   const onRefusal = (client: string, why: string) => loginLog.refused(client, why)
   const { failedLoginDelayMs: failureDelayMs, tokens: how } = settings.broker.settings
   const tokenLog = log.child({ component: 'security' })
@@ -35,7 +35,8 @@ export function openUsers(store: () => SecurityStore, { settings, loginLog, log,
     health.warnOfSetting(anyAudience)
   }
   // Load the module now. By the first authentication, an upgrade may have removed its file.
-  const load = async (how: TokenSettings) => new (await import('./tokens.ts')).SignedTokens(how, nodeClock, tokenLog)
+  const load = async (how: TokenSettings) =>
+    new (await import('./tokens.ts')).OAuthTokenValidator(how, nodeClock, tokenLog)
   const tokens = how === null ? null : whenLoaded(load(how))
   const users = () => store().state.users
   return new UserAuthenticator({ users, clock: nodeClock, random: nodeRandom, failureDelayMs, tokens, onRefusal })

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasRun, journalDiskOf, loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
-import { fromFile, metadataFile, startsIn } from '../../cluster/snapshot.ts'
+import { fromFile, incarnationIn, metadataFile } from '../../cluster/snapshot.ts'
 import type { Disk } from '../../io/disk.ts'
 import { loadCheckpointTable } from '../../log/checkpoint.ts'
 import { journalFolder } from '../../log/journal-files.ts'
@@ -59,7 +59,7 @@ export interface Allowed {
  * Throws `CORRUPT` if the directory is incomplete, unless the operator has accepted that. Returns false if it may have
  * lost data. No other process may be using the directory.
  */
-export async function checkWhole(
+export async function checkDataDirComplete(
   path: string,
   { acceptDataLoss, restore }: Allowed,
   journalDir = path,
@@ -204,7 +204,7 @@ function areFarApart(tables: readonly string[]): boolean {
 /** The number of starts of this node that the metadata snapshot records. */
 async function startsInMetadata(disk: Disk, { nodeId }: NodeIdentity): Promise<number> {
   const file = await loadWhole(disk, 'metadata', metadataFile)
-  return file === null ? 0 : startsIn(fromFile(file).state, nodeId as NodeId)
+  return file === null ? 0 : incarnationIn(fromFile(file).state, nodeId as NodeId)
 }
 
 async function readJournalHeader(path: string) {

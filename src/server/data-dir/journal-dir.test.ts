@@ -3,8 +3,8 @@ import * as fs from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { KeepingDisk } from '../../backup/keeping-disk.ts'
-import { RoomWatch } from '../../log/room-watch.ts'
+import { SnapshotDisk } from '../../backup/keeping-disk.ts'
+import { DiskSpaceMonitor } from '../../log/room-watch.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
@@ -101,8 +101,8 @@ test('a journal disk that fills up is reported, and the data disk is not', async
   const [data, journal, clock] = [new MemoryDisk(), new MemoryDisk(), new ManualClock()]
   journal.files.capacityBytes = 1500
   const { promise: told, resolve } = Promise.withResolvers<string>()
-  const disk = new KeepingDisk(withJournalOn(data, journal))
-  const watch = new RoomWatch({
+  const disk = new SnapshotDisk(withJournalOn(data, journal))
+  const watch = new DiskSpaceMonitor({
     disk,
     clock,
     journalFileBytes: 1000,
@@ -118,7 +118,7 @@ test('a journal disk that fills up is reported, and the data disk is not', async
 test('a journal file that a backup still needs stays on the journal disk', async t => {
   const { data, fast } = await setUp(t)
   await moveJournal(data, fast)
-  const disk = new KeepingDisk(withJournalOn(nodeDisk(data), nodeDisk(fast)))
+  const disk = new SnapshotDisk(withJournalOn(nodeDisk(data), nodeDisk(fast)))
   const path = 'journal/000001.journal'
   await disk.prepare()
   disk.keep({ files: new Map([[path, 7]]), goneBytesMax: 100, onLost: assert.fail })

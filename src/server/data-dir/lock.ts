@@ -18,7 +18,7 @@ import {
   type NoLock,
   tryLockFile,
 } from '../../platform/disk/file-lock.ts'
-import { locksStayHere } from '../../platform/disk/mounts.ts'
+import { hasLocalOnlyLocks } from '../../platform/disk/mounts.ts'
 
 /** How long to wait for the lock's holder to send its PID. */
 const introductionMsMax = 500
@@ -75,7 +75,7 @@ async function lockFile(path: string, socketName: string, waitMs: number): Promi
 }
 
 async function gapOf(path: string, attempt: FileLock | NoLock): Promise<string | null> {
-  const isLocal = isLock(attempt) && (await locksStayHere(path))
+  const isLocal = isLock(attempt) && (await hasLocalOnlyLocks(path))
   if (isLock(attempt) && !isLocal) return null
   const why = isLock(attempt) ? 'its volume is mounted with locks of this machine only' : attempt.why
   const others = isLocal ? 'on other machines' : 'in other containers or on other machines'

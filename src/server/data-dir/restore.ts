@@ -9,7 +9,7 @@ import { type NodeId, type TopicId, topicIdText } from '../../base/ids.ts'
 import { firstFeatureLevel, newestFeatureLevel } from '../../cluster/commands.ts'
 import { loadIdentity } from '../../cluster/identity.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
-import { StoredOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
+import { StoredTransactionOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
 import { firstEntry, isStoreError, type ObjectStore } from '../../io/object-store.ts'
@@ -25,12 +25,12 @@ import { newestEra } from '../../objects/store-ownership.ts'
 import { whileAlive } from '../../platform/clock.ts'
 import { volumeOf } from '../../platform/store/open.ts'
 import type { Logger } from '../logging/log.ts'
-import { Peers } from '../peers/network.ts'
+import { PeerNetwork } from '../peers/network.ts'
 import type { PeerTransport } from '../peers/transport.ts'
 import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.ts'
 import type { Settings } from '../settings/types.ts'
 
-export interface RestoreParts {
+export interface RestoreDeps {
   readonly settings: Settings
   readonly store: ObjectStore
   readonly disk: Disk
@@ -56,7 +56,7 @@ const intervalsWaited = 3
 const askMs = 10_000
 
 /** No other process may be using the data directory. */
-export async function settleStore(parts: RestoreParts): Promise<void> {
+export async function settleStore(parts: RestoreDeps): Promise<void> {
   const { settings, disk } = parts
   // Without these flags, skip reading the metadata here. The node reads it once, later.
   if (!settings.restore && !settings.takeOver && !settings.acceptDataLoss) return
@@ -89,7 +89,7 @@ async function isToBeRestored({ dataDir }: Settings, disk: Disk, own: OwnDirecto
   )
 }
 
-async function restore(parts: RestoreParts): Promise<void> {
+async function restore(parts: RestoreDeps): Promise<void> {
   const { settings, store, log, onWait, random, disk, clock } = parts
   const clusterId = await chooseCluster(store, settings.restore)
   const { copies } = await listMetadata(store, clusterId)
@@ -104,7 +104,7 @@ async function restore(parts: RestoreParts): Promise<void> {
     disk,
     random,
     nowMs: clock.nowMs(),
-    outcomes: new StoredOutcomes(),
+    outcomes: new StoredTransactionOutcomes(),
     warn,
     acceptDataLoss: settings.acceptDataLoss,
   }
@@ -131,14 +131,14 @@ const nothingThere = (whose: string) =>
  * Refuses a restore if another node of the cluster is running. An empty disk in a running cluster is refilled by
  * replication instead.
  */
-async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts: RestoreParts): Promise<void> {
+async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts: RestoreDeps): Promise<void> {
   const { nodeId, listen, secret } = settings
   const others = foundersOf(settings)
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
   // Announce the cluster id. Otherwise other nodes with empty directories, which are probing too, would found a second
   // cluster.
   const self = { clusterId: clusterId as TopicId }
-  const peers = await Peers.listen({ nodeId, listen, peers: others, secret }, { ...parts, featureLevels, self })
+  const peers = await PeerNetwork.listen({ nodeId, listen, peers: others, secret }, { ...parts, featureLevels, self })
   try {
     const answers = await Promise.all(others.map(peer => peers.ask(peer, askMs)))
     const alive = answers.find(answer => answer?.clusterId != null)
@@ -156,7 +156,7 @@ async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts
  * Refuses a restore if the cluster still writes to the store. A new snapshot, metadata log part or heartbeat during the
  * wait means that a node is running.
  */
-async function refuseIfBusy(clusterId: string, parts: RestoreParts): Promise<void> {
+async function refuseIfBusy(clusterId: string, parts: RestoreDeps): Promise<void> {
   const { settings, store, clock, onWait, signal, log } = parts
   const waitMs = intervalsWaited * settings.broker.settings.archive.metadataMs
   const what = `waiting ${Math.ceil(waitMs / 1000)} s to check whether the cluster is still running elsewhere; --take-over skips this check`
@@ -208,7 +208,7 @@ function report(log: Logger, clusterId: string, { nodeId, era, topics, volumes }
  * Takes over the object store. An outage of the store must not keep the broker down, so after a failed request the
  * takeover is left to the next start.
  */
-async function goOn(parts: RestoreParts, own: OwnDirectory): Promise<void> {
+async function goOn(parts: RestoreDeps, own: OwnDirectory): Promise<void> {
   const { settings, log } = parts
   const may = { leaveRestored: settings.takeOver, leaveNewer: settings.acceptDataLoss }
   try {
@@ -223,7 +223,7 @@ async function goOn(parts: RestoreParts, own: OwnDirectory): Promise<void> {
 }
 
 /** Wraps the store so that it retries and logs while the store is busy or unavailable, until the process shuts down. */
-function awaitedStore({ store, clock, signal, log, onWait }: RestoreParts): ObjectStore {
+function awaitedStore({ store, clock, signal, log, onWait }: RestoreDeps): ObjectStore {
   return retryingStore(store, async (waitMs, error) => {
     if (needsOperator(error)) throw error
     if (waitMs === firstWaitMs) log.warn({ component: 'restore' }, `waiting for the store: ${error.message}`)

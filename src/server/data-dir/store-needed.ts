@@ -4,7 +4,7 @@
  */
 
 import { TidelogError } from '../../base/errors.ts'
-import { isStored } from '../../chain/segment.ts'
+import { isDiskless } from '../../chain/segment.ts'
 import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Metadata, Topic } from '../../cluster/metadata.ts'
 
@@ -22,4 +22,4 @@ export function refuseWithoutStore({ topics, storeUrl }: Metadata): void {
 }
 
 const isInStore = ({ isDeleting, partitions }: Topic): boolean =>
-  !isDeleting && partitions.some(one => hasObjects(one) || one.chain.some(isStored))
+  !isDeleting && partitions.some(one => hasObjects(one) || one.chain.some(isDiskless))

@@ -7,7 +7,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { openStore } from '../../platform/store/open.ts'
-import { type StorePlace, storeText } from '../../platform/store/place.ts'
+import { type StoreLocation, storeText } from '../../platform/store/place.ts'
 import type { Admitted } from '../../wire/peer-join.ts'
 
 /** The check is retried, because a cluster records its store's URL shortly before it uploads its first snapshot. */
@@ -18,7 +18,7 @@ const pauseMs = 1000
  * Throws `CONFIG` unless the node uses the cluster's store. A different URL may name the same store, such as a volume
  * that is mounted at another path.
  */
-export async function mustShareStore(place: StorePlace | null, admitted: Admitted, clock: Clock): Promise<void> {
+export async function mustShareStore(place: StoreLocation | null, admitted: Admitted, clock: Clock): Promise<void> {
   const { clusterId, storeUrl = '' } = admitted
   if (storeUrl === '') return
   const refusal = (advice: string) =>

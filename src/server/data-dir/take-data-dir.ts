@@ -9,7 +9,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { discardedEra, goesOn, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
 import { statelessIdentity } from '../../engine/stateless/directory.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
-import { checkOwner, checkShards, checkWhole } from './content.ts'
+import { checkDataDirComplete, checkOwner, checkShards } from './content.ts'
 import { makeDataDir } from './data-dir.ts'
 import { checkDisk, type DiskLabel } from './disks.ts'
 import { takeJournalDir } from './journal-dir.ts'
@@ -63,7 +63,7 @@ export async function takeDataDir(
     if (journal !== null) locks.push(journal.lock)
     if (isStateless) await checkStateless(path)
     else {
-      const isWhole = await checkWhole(path, { acceptDataLoss, restore }, journalDir ?? path)
+      const isWhole = await checkDataDirComplete(path, { acceptDataLoss, restore }, journalDir ?? path)
       await checkOrdinary(path)
       // Record the loss now, before a new journal hides it.
       if (isMember && (!isWhole || journal?.isLost === true)) await noteLostState(path)
@@ -93,7 +93,7 @@ async function checkStateless(path: string): Promise<void> {
   const identity = await statelessIdentity(disk)
   if (identity === null) return
   try {
-    await checkWhole(path, { acceptDataLoss: false, restore: false })
+    await checkDataDirComplete(path, { acceptDataLoss: false, restore: false })
   } catch (error) {
     if (!(error instanceof TidelogError && error.code === 'CORRUPT')) throw error
     await saveIdentity(disk, { ...identity, statelessEra: discardedEra })

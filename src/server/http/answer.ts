@@ -17,11 +17,16 @@ export function refuse(request: IncomingMessage, response: ServerResponse, refus
   if ((hasBody(request) && !request.readableEnded) || refusal.code === 'BAD_REQUEST')
     response.setHeader('connection', 'close')
   response.setHeaders(new Map(Object.entries(headersOf(refusal, request, allow))))
-  answer(request, response, problemStatus[refusal.code], refusal)
+  sendJson(request, response, problemStatus[refusal.code], refusal)
 }
 
 /** Sends a JSON response, and returns the size of its body. */
-export function answer({ method }: IncomingMessage, response: ServerResponse, status: number, value: unknown): number {
+export function sendJson(
+  { method }: IncomingMessage,
+  response: ServerResponse,
+  status: number,
+  value: unknown,
+): number {
   const body = `${JSON.stringify(value)}\n`
   const headers = { ...answerHeaders, 'content-length': Buffer.byteLength(body) }
   response.writeHead(status, headers).end(method === 'HEAD' ? undefined : body)

@@ -11,10 +11,10 @@ import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import { loadOf, movesOf } from './balance.ts'
-import { pageAsked, pageByName, pageByNumber } from './paging.ts'
+import { pageByName, pageByNumber, parsePageParams } from './paging.ts'
 import { HttpProblem } from './problem.ts'
 import type { ReadCall } from './route.ts'
-import { breathe, type Seen } from './subject.ts'
+import { type CallerView, yieldToEventLoop } from './subject.ts'
 
 /** The number of partitions processed before yielding to the event loop. */
 const stepMax = 500
@@ -24,8 +24,8 @@ const groupBounds = { offsetsMax: 10_000, lookUpsMax: 500 }
 /** The most names that an unknown name is compared with, for a "did you mean" hint. */
 const candidatesMax = 500
 
-export async function listTopics({ see }: Seen, { query }: ReadCall) {
-  const ask = pageAsked(query)
+export async function listTopics({ see }: CallerView, { query }: ReadCall) {
+  const ask = parsePageParams(query)
   const overview = see()
   const { items, next } = pageByName(overview.topics(), ({ name }) => name, ask)
   const views = (await overview.partitions(items.flatMap(({ partitions }) => partitions))).values()
@@ -43,15 +43,15 @@ export async function listTopics({ see }: Seen, { query }: ReadCall) {
     steps += partitions.length
     if (steps >= stepMax) {
       steps = 0
-      await breathe()
+      await yieldToEventLoop()
     }
   }
   return { topics, next }
 }
 
-export async function describeTopic({ see }: Seen, { params, query }: ReadCall) {
+export async function describeTopic({ see }: CallerView, { params, query }: ReadCall) {
   const topic = topicOf(see, params.name)
-  const { items, next } = pageByNumber(topic.partitions, pageAsked(query))
+  const { items, next } = pageByNumber(topic.partitions, parsePageParams(query))
   const overview = see()
   const configs = overview.configsOf(topic)
   return {
@@ -72,9 +72,9 @@ export async function describeTopic({ see }: Seen, { params, query }: ReadCall) 
   }
 }
 
-export async function describeSegments({ see }: Seen, { params, query }: ReadCall) {
+export async function describeSegments({ see }: CallerView, { params, query }: ReadCall) {
   const topic = topicOf(see, params.name)
-  const { items, next } = pageByNumber(topic.partitions, pageAsked(query))
+  const { items, next } = pageByNumber(topic.partitions, parsePageParams(query))
   const partitions = []
   let steps = 0
   for (const partition of await see().partitions(items)) {
@@ -88,7 +88,7 @@ export async function describeSegments({ see }: Seen, { params, query }: ReadCal
     steps += told.length
     if (steps >= stepMax) {
       steps = 0
-      await breathe()
+      await yieldToEventLoop()
     }
   }
   return { name: topic.name, partitions, next }
@@ -125,8 +125,8 @@ function segmentView(segment: SegmentFacts) {
   }
 }
 
-export async function listGroups({ see, engine }: Seen, { query }: ReadCall) {
-  const ask = pageAsked(query)
+export async function listGroups({ see, engine }: CallerView, { query }: ReadCall) {
+  const ask = parsePageParams(query)
   const { isComplete, leaderless, groups } = await see().allGroups()
   if (leaderless.length > 0) {
     const message = `the groups in these partitions of __consumer_offsets have no coordinator: ${leaderless.join(', ')}`
@@ -140,7 +140,7 @@ export async function listGroups({ see, engine }: Seen, { query }: ReadCall) {
   }
 }
 
-export async function describeGroup({ see, engine, queues, gateway }: Seen, { params }: ReadCall) {
+export async function describeGroup({ see, engine, queues, gateway }: CallerView, { params }: ReadCall) {
   const groupId = params.name
   const overview = see()
   const { offsetsMax, lookUpsMax } = groupBounds
@@ -198,7 +198,7 @@ function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: s
   }
 }
 
-export async function describeNode(subject: Seen) {
+export async function describeNode(subject: CallerView) {
   const engine = subject.engine()
   const { journal, cache } = engine.figures()
   const topics = engine.topics()
@@ -210,7 +210,7 @@ export async function describeNode(subject: Seen) {
     steps += partitions.length
     if (steps >= stepMax) {
       steps = 0
-      await breathe()
+      await yieldToEventLoop()
     }
   }
   return {
@@ -245,7 +245,7 @@ export async function describeNode(subject: Seen) {
 /** The most affected partitions that are listed individually. If there are many, they usually have the same problem. */
 const affectedMax = 100
 
-export async function describeCluster({ see, engine, doors }: Seen) {
+export async function describeCluster({ see, engine, doors }: CallerView) {
   const [view, ofQueues] = await Promise.all([
     viewCurrentCluster(engine(), () => see().topics(), affectedMax),
     see().queueNotes(),
@@ -321,7 +321,7 @@ export async function describeCluster({ see, engine, doors }: Seen) {
   }
 }
 
-function topicOf(see: Seen['see'], name: string): Topic {
+function topicOf(see: CallerView['see'], name: string): Topic {
   const overview = see()
   const topic = overview.topic(name)
   if (topic !== null) return topic
@@ -340,7 +340,7 @@ function sumOf<T>(items: readonly T[], figureOf: (item: T) => number): number {
   return items.reduce((sum, item) => sum + figureOf(item), 0)
 }
 
-function loading(engine: ReturnType<Seen['engine']>): HttpProblem {
+function loading(engine: ReturnType<CallerView['engine']>): HttpProblem {
   const more = engine.nodes().length > 1 ? ', or their coordinator does not respond' : ''
   return new HttpProblem('NOT_READY', `groups are being loaded${more}`, 'try again in a moment')
 }

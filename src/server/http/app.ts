@@ -8,29 +8,29 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import { type AccessRule, clusterResource, type OpenRule } from '../../broker/access/api-permissions.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Caller } from '../auth/caller.ts'
-import type { Waits } from '../net/waits.ts'
+import type { LongPolls } from '../net/waits.ts'
 import { headersOf, isFromConsole } from './answer.ts'
-import type { Callers } from './callers.ts'
-import { packed, takesGzip } from './gzip.ts'
+import type { HttpAuthenticator } from './callers.ts'
+import { acceptsGzip, gzipText } from './gzip.ts'
 import { MetricsPage } from './metrics-page.ts'
-import type { Pace } from './pace.ts'
+import type { RequestRateLimiter } from './pace.ts'
 import { HttpProblem, problem, problemStatus } from './problem.ts'
-import { Encoded, type ReadCall, Streamed } from './route.ts'
+import { EncodedResponse, type ReadCall, StreamedResponse } from './route.ts'
 import type { FoundRead, Router } from './router.ts'
-import { Streams } from './streams.ts'
-import { type Subject, seenBy } from './subject.ts'
+import { ResponseStreams } from './streams.ts'
+import { callerViewOf, type NodeAccess } from './subject.ts'
 import type { Permissions } from './write-guard.ts'
 
 export type App = (request: IncomingMessage, response: ServerResponse, permissions: () => Permissions) => void
 
 export interface AppOptions {
-  readonly subject: Subject
+  readonly subject: NodeAccess
   readonly router: Router
   /** Stopped when the node stops. */
-  readonly waits: Waits
-  readonly callers: Callers
+  readonly waits: LongPolls
+  readonly callers: HttpAuthenticator
   /** The request rate limit, which is charged extra for large responses. */
-  readonly pace: Pace
+  readonly pace: RequestRateLimiter
   /** Called when a route throws an unexpected error. */
   readonly onFault: (error: unknown, path: string) => void
 }
@@ -46,15 +46,15 @@ const sentBytes = 4 * 1024 * 1024
 const unsentBytesMax = 64 << 20
 
 export function buildApp(options: AppOptions): App {
-  const reads = new ReadService(options)
+  const reads = new HttpReadService(options)
   return (request, response, permissions) => void reads.serve(request, response, permissions)
 }
 
-class ReadService {
+class HttpReadService {
   readonly #options: AppOptions
   readonly #metrics: MetricsPage
-  readonly #streams = new Streams()
-  readonly #unsent = new UnsentAnswers()
+  readonly #streams = new ResponseStreams()
+  readonly #unsent = new UnsentResponses()
 
   constructor(options: AppOptions) {
     this.#options = options
@@ -70,7 +70,7 @@ class ReadService {
       if (found === 'malformed') return refuseMalformed(response, url)
       if (found === null) throw new HttpProblem('UNKNOWN_PATH', `there is nothing at ${pathOf(url)}`, seeDocs)
       const result = await this.#run(request, response, found, permissions)
-      if (!(result instanceof Streamed)) await this.#send(response, 200, result)
+      if (!(result instanceof StreamedResponse)) await this.#send(response, 200, result)
     } catch (error) {
       const refusal = error instanceof HttpProblem ? error.problem : failed
       if (refusal.code === 'FAILED') onFault(error, pathOf(url))
@@ -79,7 +79,7 @@ class ReadService {
     }
   }
 
-  /** Resolves with the route's result. If that is a `Streamed`, it has been sent by then. */
+  /** Resolves with the route's result. If that is a `StreamedResponse`, it has been sent by then. */
   async #run(
     request: IncomingMessage,
     response: ServerResponse,
@@ -92,8 +92,8 @@ class ReadService {
     if (refusal !== null) throw new HttpProblem(refusal.code, refusal.message, refusal.hint)
     const caller = await (route.isPublic ? callers.identify(request) : callers.of(request))
     refuseStrangers(subject, caller, isFromConsole(request) && path.startsWith('/api/') ? 'this' : path, route.rule)
-    const seen = seenBy(subject, caller)
-    const wait = new RequestWait(waits, request)
+    const seen = callerViewOf(subject, caller)
+    const wait = new RequestAbortSignal(waits, request)
     try {
       const call: ReadCall = {
         params,
@@ -105,10 +105,10 @@ class ReadService {
       if (route.isPublic) return await route.run(seen, call)
       const result = await withinQuota(subject, caller, () => route.run(seen, call))
       // The metrics are the same for all clients, and reading them does not keep a session alive.
-      if (result instanceof Encoded) return result
+      if (result instanceof EncodedResponse) return result
       // Check the credentials again. The request may have waited for its quota, in a queue or for other nodes.
       callers.confirm(caller)
-      if (!(result instanceof Streamed)) return result
+      if (!(result instanceof StreamedResponse)) return result
       this.#streams.requireRoom()
       const beforeChunk = async () => {
         await seen.gateway().quiet(['request_percentage', 'consumer_byte_rate'])
@@ -123,9 +123,13 @@ class ReadService {
     }
   }
 
-  async #metricsFor({ headers }: IncomingMessage): Promise<Encoded> {
-    const isGzipped = takesGzip(headers['accept-encoding'])
-    return new Encoded(this.#metrics.contentType, await this.#metrics.as(isGzipped ? 'gzip' : 'text'), isGzipped)
+  async #metricsFor({ headers }: IncomingMessage): Promise<EncodedResponse> {
+    const isGzipped = acceptsGzip(headers['accept-encoding'])
+    return new EncodedResponse(
+      this.#metrics.contentType,
+      await this.#metrics.as(isGzipped ? 'gzip' : 'text'),
+      isGzipped,
+    )
   }
 
   async #send(
@@ -134,7 +138,7 @@ class ReadService {
     result: unknown,
     more: OutgoingHttpHeaders = {},
   ): Promise<void> {
-    const given = result instanceof Encoded ? result : JSON.stringify(result)
+    const given = result instanceof EncodedResponse ? result : JSON.stringify(result)
     const { contentType, bytes, isGzipped } = typeof given === 'string' ? await packedFor(response.req, given) : given
     this.#options.pace.charge(costOf(given))
     const headers = {
@@ -153,13 +157,13 @@ class ReadService {
 }
 
 /** The abort signal of one request. It is created on demand, because most routes never use it. */
-class RequestWait {
-  readonly #waits: Waits
+class RequestAbortSignal {
+  readonly #waits: LongPolls
   readonly #request: IncomingMessage
   #wait: AbortController | null = null
   readonly #abort = () => this.#wait?.abort()
 
-  constructor(waits: Waits, request: IncomingMessage) {
+  constructor(waits: LongPolls, request: IncomingMessage) {
     this.#waits = waits
     this.#request = request
   }
@@ -183,7 +187,7 @@ class RequestWait {
 }
 
 function refuseStrangers(
-  { broker }: Subject,
+  { broker }: NodeAccess,
   { principal, alias, clientHost }: Caller,
   path: string,
   rule: AccessRule | OpenRule,
@@ -201,7 +205,7 @@ function refuseStrangers(
  * delayed. If the delay would be long, the request is rejected with a time to retry.
  */
 async function withinQuota<T>(
-  { broker, clock }: Subject,
+  { broker, clock }: NodeAccess,
   { principal, alias, clientHost }: Caller,
   work: () => T | Promise<T>,
 ): Promise<T> {
@@ -223,7 +227,7 @@ const busy = problem('BUSY', 'too many clients are not reading their responses',
  * The extra cost of a response, in requests. A `Buffer` is the metrics page, which is generated once for all scrapers
  * and costs only its sending.
  */
-function costOf(given: string | Encoded): number {
+function costOf(given: string | EncodedResponse): number {
   return Math.floor(typeof given === 'string' ? given.length / madeBytes : given.bytes.length / sentBytes)
 }
 
@@ -235,11 +239,11 @@ const packedBytesMin = 2_048
 /** A JSON response as it is sent. It ends with a newline, for people at a terminal. */
 async function packedFor({ headers }: IncomingMessage, json: string) {
   const text = `${json}\n`
-  const isGzipped = text.length >= packedBytesMin && takesGzip(headers['accept-encoding'])
-  return { contentType: jsonType, bytes: isGzipped ? await packed(text) : text, isGzipped }
+  const isGzipped = text.length >= packedBytesMin && acceptsGzip(headers['accept-encoding'])
+  return { contentType: jsonType, bytes: isGzipped ? await gzipText(text) : text, isGzipped }
 }
 
-class UnsentAnswers {
+class UnsentResponses {
   #bytes = 0
 
   /**

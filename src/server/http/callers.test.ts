@@ -5,8 +5,8 @@ import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { keysOf } from '../../security/scram.ts'
 import { UserAuthenticator, type UserCredentials } from '../../security/users.ts'
-import { Sessions } from '../auth/sessions.ts'
-import { Callers } from './callers.ts'
+import { ConsoleSessions } from '../auth/sessions.ts'
+import { HttpAuthenticator } from './callers.ts'
 
 async function withPassword(password: string): Promise<{ credentials: UserCredentials }> {
   return { credentials: Object.fromEntries((await keysOf(password, nodeRandom)).map(keys => [keys.mechanism, keys])) }
@@ -16,8 +16,8 @@ async function open() {
   const known = new Map([['ada', await withPassword('old')]])
   const parts = { users: () => known, clock: nodeClock, random: nodeRandom }
   const authenticator = new UserAuthenticator({ ...parts, failureDelayMs: 0 })
-  const sessions = new Sessions({ ...parts, reauthMs: 0 })
-  return { known, callers: new Callers({ authenticator, tls: null, users: parts.users, sessions }) }
+  const sessions = new ConsoleSessions({ ...parts, reauthMs: 0 })
+  return { known, callers: new HttpAuthenticator({ authenticator, tls: null, users: parts.users, sessions }) }
 }
 
 const request = (authorization?: string, remoteAddress = '127.0.0.1') =>

@@ -6,12 +6,12 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { AuthenticationFailed, type Authenticator, TooBusy } from '../../security/authentication.ts'
+import { AuthenticationBusy, AuthenticationFailed, type Authenticator } from '../../security/authentication.ts'
 import { anonymous, userOf } from '../../security/principal.ts'
 import { scramMechanisms } from '../../security/scram.ts'
 import type { Users } from '../../security/users.ts'
-import { asUser, isStranger, type Visitor, visitorOn } from '../auth/caller.ts'
-import type { Proof, Session, Sessions } from '../auth/sessions.ts'
+import { asUser, type ClientContext, clientContextOn, mustAuthenticate } from '../auth/caller.ts'
+import type { ConsoleSessions, Proof, Session } from '../auth/sessions.ts'
 import type { TlsSettings } from '../settings/tls-settings.ts'
 import { type CertificateVerdict, judgeCertificate, withoutCertificate } from '../tls/client-certificate.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
@@ -29,27 +29,27 @@ export function certificateOn(socket: Socket, tls: TlsSettings | null): Certific
   return verdict
 }
 
-export interface HttpCaller extends Visitor {
+export interface HttpCaller extends ClientContext {
   /** `none` if the node requires no authentication, and `required` if the client has yet to log in. */
   readonly authentication: 'none' | 'required' | 'session' | 'certificate' | 'header'
   readonly proof: Proof | null
   readonly session: Session | null
 }
 
-export interface CallerParts {
+export interface CallerDeps {
   readonly authenticator: Authenticator
   readonly tls: TlsSettings | null
   readonly users: () => Users
-  readonly sessions: Sessions
+  readonly sessions: ConsoleSessions
 }
 
-export class Callers {
-  readonly sessions: Sessions
+export class HttpAuthenticator {
+  readonly sessions: ConsoleSessions
   readonly #users: () => Users
   readonly #authenticator: Authenticator
   readonly #tls: TlsSettings | null
 
-  constructor({ authenticator, tls, users, sessions }: CallerParts) {
+  constructor({ authenticator, tls, users, sessions }: CallerDeps) {
     this.sessions = sessions
     this.#users = users
     this.#authenticator = authenticator
@@ -121,11 +121,11 @@ export class Callers {
 
   /** Whether the client's credentials are still valid. */
   isValid(caller: HttpCaller): boolean {
-    return caller.proof === null ? !isStranger(caller, this.#authenticator) : this.#holds(caller.proof)
+    return caller.proof === null ? !mustAuthenticate(caller, this.#authenticator) : this.#holds(caller.proof)
   }
 
   /** The authentication methods that are available on this client's connection. */
-  methodsFor({ place }: Visitor): ('password' | 'token')[] {
+  methodsFor({ place }: ClientContext): ('password' | 'token')[] {
     const takesTokens = this.#authenticator.mechanisms?.includes('OAUTHBEARER') === true
     const takesPasswords = place.isPrivate && this.#users().size > 0
     return [...(takesPasswords ? (['password'] as const) : []), ...(takesTokens ? (['token'] as const) : [])]
@@ -158,7 +158,7 @@ export class Callers {
       const authentication = proof.login.principal === anonymous ? 'required' : 'header'
       return { ...asUser(visitor, proof.login), authentication, proof, session: null }
     } catch (error) {
-      if (error instanceof TooBusy) throw new HttpProblem('BUSY', error.message, 'try again in a moment')
+      if (error instanceof AuthenticationBusy) throw new HttpProblem('BUSY', error.message, 'try again in a moment')
       if (!(error instanceof AuthenticationFailed)) throw error
       throw loginRequired(
         error.message,
@@ -169,14 +169,16 @@ export class Callers {
 
   /** Whether this client may see the text of the node's health problems without presenting credentials. */
   isOpenTo(request: IncomingMessage): boolean {
-    return this.certificateRefusal(request) === null && !isStranger(this.#beforeLogin(request), this.#authenticator)
+    return (
+      this.certificateRefusal(request) === null && !mustAuthenticate(this.#beforeLogin(request), this.#authenticator)
+    )
   }
 
-  #beforeLogin({ socket }: IncomingMessage): Visitor {
-    return visitorOn(socket, certificateOn(socket, this.#tls).identity)
+  #beforeLogin({ socket }: IncomingMessage): ClientContext {
+    return clientContextOn(socket, certificateOn(socket, this.#tls).identity)
   }
 
-  async #logIn(authorization: string, { place }: Visitor): Promise<Proof> {
+  async #logIn(authorization: string, { place }: ClientContext): Promise<Proof> {
     const [, scheme = '', value = ''] = /^(\w+) +(\S+) *$/.exec(authorization) ?? []
     if (scheme.toLowerCase() === 'bearer') {
       return { login: await this.#authenticator.byToken(value, place), credentials: null }

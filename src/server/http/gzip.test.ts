@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { takesGzip } from './gzip.ts'
+import { acceptsGzip } from './gzip.ts'
 
 describe('an answer may be packed', () => {
   it('for whoever says so', () => {
     for (const header of ['gzip', 'gzip, deflate, br', 'br;q=1.0, GZIP;q=0.2', '*', 'x-gzip', 'identity;q=0.5, *']) {
-      assert.equal(takesGzip(header), true, header)
+      assert.equal(acceptsGzip(header), true, header)
     }
   })
 
   it('for nobody else', () => {
     for (const header of [undefined, '', 'identity', 'br', 'gzip;q=0', 'gzip; q=0.000, *', 'nogzip', 'gzip;q=x']) {
-      assert.equal(takesGzip(header), false, String(header))
+      assert.equal(acceptsGzip(header), false, String(header))
     }
   })
 })

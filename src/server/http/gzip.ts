@@ -8,12 +8,12 @@ const inWorker = promisify(gzip)
 const options = { level: constants.Z_BEST_SPEED }
 
 /** Compresses off the event loop. */
-export function packed(text: string): Promise<Buffer> {
+export function gzipText(text: string): Promise<Buffer> {
   return inWorker(text, options)
 }
 
 /** Compresses a text while it is being generated. */
-export async function packedStream(pieces: AsyncIterable<string>): Promise<Buffer> {
+export async function gzipStream(pieces: AsyncIterable<string>): Promise<Buffer> {
   const parts: Buffer[] = []
   await pipeline(pieces, createGzip(options), async (source: AsyncIterable<Buffer>) => {
     for await (const part of source) parts.push(part)
@@ -24,7 +24,7 @@ export async function packedStream(pieces: AsyncIterable<string>): Promise<Buffe
 /**
  * Whether an `Accept-Encoding` header such as `gzip;q=0.5, br` allows gzip. A named coding takes precedence over `*`.
  */
-export function takesGzip(accepted: string | string[] | undefined): boolean {
+export function acceptsGzip(accepted: string | string[] | undefined): boolean {
   const weights = new Map<string, number>()
   for (const one of String(accepted ?? '')
     .toLowerCase()

@@ -11,7 +11,7 @@ const idleShare = 0.05
 const idleEveryMs = 500
 const boundsMs = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500]
 
-export class LoopDelay {
+export class EventLoopDelay {
   readonly ms = new Histogram(boundsMs)
   readonly #clock: Clock
   #timer: Timer | null = null

@@ -3,12 +3,12 @@
  * seconds, so any number of scrapers costs as much as one. It is then dropped, because it may be large.
  */
 import { exporterMetrics } from './exporter-metrics.ts'
-import { packedStream } from './gzip.ts'
+import { gzipStream } from './gzip.ts'
 import { linesOf, type Metric } from './metric.ts'
 import { nodeMetrics } from './node-metrics.ts'
 import { takeSnapshot } from './snapshot.ts'
 import type { Snapshot } from './snapshot-types.ts'
-import { breathe, type Subject } from './subject.ts'
+import { type NodeAccess, yieldToEventLoop } from './subject.ts'
 
 const keptMsMax = 2_000
 /** The number of lines written before yielding to the event loop. */
@@ -20,10 +20,10 @@ type Form = 'text' | 'gzip'
 
 export class MetricsPage {
   readonly contentType = 'text/plain; version=0.0.4; charset=utf-8'
-  readonly #subject: Subject
+  readonly #subject: NodeAccess
   readonly #pages = new Map<Form, Promise<Buffer>>()
 
-  constructor(subject: Subject) {
+  constructor(subject: NodeAccess) {
     this.#subject = subject
   }
 
@@ -40,7 +40,7 @@ export class MetricsPage {
   /** The gzip form is compressed as it is generated, so the whole uncompressed text is never in memory. */
   async #make(form: Form): Promise<Buffer> {
     const pieces = piecesOf(await takeSnapshot(this.#subject))
-    if (form === 'gzip') return packedStream(pieces)
+    if (form === 'gzip') return gzipStream(pieces)
     const parts: Buffer[] = []
     for await (const piece of pieces) parts.push(Buffer.from(piece))
     return Buffer.concat(parts)
@@ -56,7 +56,7 @@ async function* piecesOf(snapshot: Snapshot): AsyncGenerator<string> {
       if (++lines % linesMax > 0) continue
       yield text
       text = ''
-      await breathe()
+      await yieldToEventLoop()
     }
   }
   yield text

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { Pace } from './pace.ts'
+import { RequestRateLimiter } from './pace.ts'
 
 function paced(bounds = { perSecond: 100, burst: 2, waitMsMax: 1_000 }) {
   const clock = new ManualClock()
-  const pace = new Pace(bounds, clock)
+  const pace = new RequestRateLimiter(bounds, clock)
   const seen: string[] = []
   const enter = (name: string, from?: string) =>
     pace.enter(

@@ -8,7 +8,7 @@
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
-export interface PaceBounds {
+export interface RequestRateLimits {
   readonly perSecond: number
   readonly burst: number
   readonly waitMsMax: number
@@ -22,8 +22,8 @@ interface Waiting {
 
 const tickMs = 20
 
-export class Pace {
-  readonly #bounds: PaceBounds
+export class RequestRateLimiter {
+  readonly #bounds: RequestRateLimits
   readonly #clock: Clock
   /** Negative after an extra charge, which later requests must then wait out. */
   #tokens: number
@@ -32,7 +32,7 @@ export class Pace {
   readonly #queues = new Map<string, Waiting[]>()
   #timer: Timer | null = null
 
-  constructor(bounds: PaceBounds, clock: Clock) {
+  constructor(bounds: RequestRateLimits, clock: Clock) {
     this.#bounds = bounds
     this.#clock = clock
     this.#tokens = bounds.burst

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
-import { pageAsked, pageByName, pageByNumber } from './paging.ts'
+import { pageByName, pageByNumber, parsePageParams } from './paging.ts'
 
 /** All pages, one after the other. */
 function walk<T>(page: (after: string | null) => { items: readonly T[]; next: string | null }): T[] {
@@ -39,10 +39,10 @@ describe('pages', () => {
   })
 
   it('are asked for with what is known', () => {
-    assert.deepEqual(pageAsked({}), { limit: 1_000, after: null })
-    assert.deepEqual(pageAsked({ limit: '10000', after: 'x' }), { limit: 10_000, after: 'x' })
+    assert.deepEqual(parsePageParams({}), { limit: 1_000, after: null })
+    assert.deepEqual(parsePageParams({ limit: '10000', after: 'x' }), { limit: 10_000, after: 'x' })
     for (const query of [{ limit: '' }, { limit: '10001' }, { limit: '1e3' }, { limit: ['1', '2'] }, { afer: 'x' }]) {
-      assert.throws(() => pageAsked(query), { name: 'HttpProblem' }, JSON.stringify(query))
+      assert.throws(() => parsePageParams(query), { name: 'HttpProblem' }, JSON.stringify(query))
     }
     assert.throws(() => pageByNumber([1], { limit: 1, after: 'x' }), { name: 'HttpProblem' })
   })

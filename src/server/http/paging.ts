@@ -15,7 +15,7 @@ export const pageQuery = {
 
 export type Query = Readonly<Record<string, unknown>>
 
-export interface PageAsk {
+export interface PageParams {
   readonly limit: number
   /** Null for the first page. */
   readonly after: string | null
@@ -29,7 +29,7 @@ export interface Page<T> {
 
 const parameters = ['limit', 'after']
 
-export function pageAsked(query: Query): PageAsk {
+export function parsePageParams(query: Query): PageParams {
   for (const name of Object.keys(query)) {
     if (parameters.includes(name)) continue
     const nearest = nearestName(name, parameters)
@@ -52,7 +52,7 @@ export function pageAsked(query: Query): PageAsk {
 }
 
 /** `items` must be sorted by name. */
-export function pageByName<T>(items: readonly T[], nameOf: (item: T) => string, { limit, after }: PageAsk): Page<T> {
+export function pageByName<T>(items: readonly T[], nameOf: (item: T) => string, { limit, after }: PageParams): Page<T> {
   const found = after === null ? 0 : items.findIndex(item => nameOf(item) > after)
   const from = found < 0 ? items.length : found
   const page = items.slice(from, from + limit)
@@ -61,7 +61,7 @@ export function pageByName<T>(items: readonly T[], nameOf: (item: T) => string, 
 }
 
 /** Pages by position: `after` is an index into `items`. */
-export function pageByNumber<T>(items: readonly T[], { limit, after }: PageAsk): Page<T> {
+export function pageByNumber<T>(items: readonly T[], { limit, after }: PageParams): Page<T> {
   const number = after === null ? -1 : /^\d{1,9}$/.test(after) ? Number(after) : null
   if (number === null) throw new HttpProblem('BAD_REQUEST', 'after is not a number', 'pass the value of `next`')
   const end = number + 1 + limit

@@ -11,7 +11,7 @@ const ofOffer: ReadonlySet<string> = new Set(['upgrade', 'http2-settings'])
  * Hands the connection back to the server, and replays the request without its upgrade headers. Before version 24.9,
  * Node has no other way to decline an upgrade.
  */
-export function passOver(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): void {
+export function declineUpgrade(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): void {
   const { method, url, httpVersion, rawHeaders } = request
   const lines = [`${method} ${url} HTTP/${httpVersion}`]
   for (let i = 0; i < rawHeaders.length; i += 2) {

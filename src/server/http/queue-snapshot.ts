@@ -8,7 +8,7 @@ import { peerConnection } from '../../broker/request/context.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { labelText } from './metric.ts'
 import type { QueueSnapshot } from './snapshot-types.ts'
-import { breathe, type Subject } from './subject.ts'
+import { type NodeAccess, yieldToEventLoop } from './subject.ts'
 
 /**
  * The number of metric lines for one partition's counts, for one group at its coordinator, and for one group's activity
@@ -22,7 +22,7 @@ const groupsAtOnce = 64
 
 /** `groupIds` are the share groups that this node coordinates, sorted by name. */
 export async function gatherQueues(
-  subject: Subject,
+  subject: NodeAccess,
   groupIds: readonly string[],
   linesMax: number,
 ): Promise<QueueSnapshot> {
@@ -44,7 +44,7 @@ export async function gatherQueues(
     )
     const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
     if (fits(groupId, queueLines.group + count * queueLines.partition)) unknown.set(groupId, count)
-    await breathe()
+    await yieldToEventLoop()
   }
   const activity = broker.queues.loaded
     .activity()
@@ -54,7 +54,7 @@ export async function gatherQueues(
 }
 
 /** Fetches the counts of the groups in `unknown`, and subtracts from it the partitions that respond in time. */
-async function count({ clock }: Subject, broker: Broker, unknown: Map<string, number>) {
+async function count({ clock }: NodeAccess, broker: Broker, unknown: Map<string, number>) {
   const { queues } = broker.ownDoor(peerConnection.principal)
   const partitions: QueueSnapshot['partitions'][number][] = []
   const waiting = [...unknown.keys()].values()
@@ -67,7 +67,7 @@ async function count({ clock }: Subject, broker: Broker, unknown: Map<string, nu
       unknown.set(group, described.partitions.filter(({ counts }) => counts === null).length)
       for (const { topic, partition, counts } of described.partitions)
         if (counts !== null) partitions.push({ labels: labelText({ group, topic, partition }), of: counts })
-      await breathe()
+      await yieldToEventLoop()
     }
   }
   await within(clock, countMsMax, Promise.all(Array.from({ length: groupsAtOnce }, work)))

@@ -1,11 +1,11 @@
 /** What a row of the route table holds. `routes/all.ts` has the table. */
 import type { Schema } from '../../base/json-schema.ts'
 import type { AccessRule, OpenRule } from '../../broker/access/api-permissions.ts'
-import type { Door, SharedQuota } from '../../broker/gateway/gateway.ts'
-import type { Sessions } from '../auth/sessions.ts'
+import type { Gateway, SharedQuota } from '../../broker/gateway/gateway.ts'
+import type { ConsoleSessions } from '../auth/sessions.ts'
 import type { HttpCaller } from './callers.ts'
 import type { Query } from './paging.ts'
-import type { Seen } from './subject.ts'
+import type { CallerView } from './subject.ts'
 import type { Permissions } from './write-guard.ts'
 
 /** Keyed by method and path, as in `GET /api/v1/topics/:name`. */
@@ -65,8 +65,8 @@ export interface ReadRoute<T = unknown> {
   readonly showsRecords?: true
   /** The route is also served to unauthenticated clients. It must not use `seen`. */
   readonly isPublic?: true
-  /** Resolves with the JSON body, or with a `Streamed`. May throw `HttpProblem`. */
-  run(seen: Seen, call: ReadCall): Promise<T | Streamed | Encoded>
+  /** Resolves with the JSON body, or with a `StreamedResponse`. May throw `HttpProblem`. */
+  run(seen: CallerView, call: ReadCall): Promise<T | StreamedResponse | EncodedResponse>
 }
 
 export interface ReadCall {
@@ -77,7 +77,7 @@ export interface ReadCall {
   readonly signal: () => AbortSignal
   readonly client: () => Client
   /** The page of metrics that all clients of this port share. */
-  readonly metrics: () => Promise<Encoded>
+  readonly metrics: () => Promise<EncodedResponse>
 }
 
 export interface Client extends Permissions {
@@ -96,7 +96,7 @@ export type PathParams = { readonly name: string } & Readonly<Record<string, str
  * throws, the connection is closed, and the client sees that the response is incomplete. A connection that is idle for
  * 30 seconds is closed too.
  */
-export class Streamed {
+export class StreamedResponse {
   readonly contentType: string
   readonly chunks: AsyncIterable<string | Uint8Array>
   /** Makes the response a download. */
@@ -110,7 +110,7 @@ export class Streamed {
 }
 
 /** A response whose bytes exist already, because many clients share them. */
-export class Encoded {
+export class EncodedResponse {
   readonly contentType: string
   readonly bytes: Buffer
   readonly isGzipped: boolean
@@ -144,14 +144,14 @@ export interface WriteRoute {
 
 export interface WriteCall {
   /** The broker under the client's ACLs. */
-  readonly gateway: Door
+  readonly gateway: Gateway
   /** The topic or group in the path. */
   readonly name: string
   readonly params: PathParams
   readonly caller: HttpCaller
-  readonly sessions: Sessions
+  readonly sessions: ConsoleSessions
   /** The node as the client may see it. */
-  readonly seen: () => Seen
+  readonly seen: () => CallerView
   readonly body: unknown
   readonly bodyBytes: number
   /** How many bytes of records the response may have. */

@@ -6,9 +6,9 @@ import { WebSocket } from 'ws'
 import type { Clock } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { LoginLog } from '../logging/authentication-log.ts'
+import { AuthenticationLog } from '../logging/authentication-log.ts'
 import { RateLimitedLog } from '../logging/log.ts'
-import type { Callers } from './callers.ts'
+import type { HttpAuthenticator } from './callers.ts'
 import { Health } from './health.ts'
 import { AllowedHosts } from './hosts.ts'
 import { problem } from './problem.ts'
@@ -19,7 +19,7 @@ describe('the HTTP server', () => {
 
   async function open(health = new Health(), clock: Clock = nodeClock): Promise<HttpServer> {
     const silent = pino({ level: 'silent' })
-    const logs = { log: new RateLimitedLog(silent, nodeClock), loginLog: new LoginLog(silent, nodeClock) }
+    const logs = { log: new RateLimitedLog(silent, nodeClock), loginLog: new AuthenticationLog(silent, nodeClock) }
     const hosts = new AllowedHosts([])
     const server = await HttpServer.open({ host: '127.0.0.1', port: 0, hosts, health, clock, ...logs })
     opened.push(server)
@@ -53,7 +53,10 @@ describe('the HTTP server', () => {
     const health = new Health()
     const server = await open(health)
     const callers = { certificateRefusal: () => problem('LOGIN_REQUIRED', 'no certificate', ''), isOpenTo: () => false }
-    server.serve(async () => (_, response) => response.end('a route'), callers as Partial<Callers> as Callers)
+    server.serve(
+      async () => (_, response) => response.end('a route'),
+      callers as Partial<HttpAuthenticator> as HttpAuthenticator,
+    )
     const status = async () => (await fetch(`http://127.0.0.1:${server.port}/api/v1/node`)).status
     assert.equal(await status(), 503)
     health.ready()

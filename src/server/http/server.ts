@@ -15,24 +15,24 @@ import { systemCode } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import { plainHost } from '../../platform/sockets/address.ts'
 import { bind } from '../../platform/sockets/bind.ts'
-import { visitorOn } from '../auth/caller.ts'
-import type { LoginLog } from '../logging/authentication-log.ts'
+import { clientContextOn } from '../auth/caller.ts'
+import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
-import { Guests } from '../net/unauthenticated.ts'
+import { UnauthenticatedConnections } from '../net/unauthenticated.ts'
 import type { ConsoleMode, HttpWrites } from '../settings/types.ts'
 import { isCertifiedAs } from '../tls/advertised-host.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { handshakeFault, serverOptions } from '../tls/handshake.ts'
-import { answer, hasBody, methods, refuse, refuseRaw } from './answer.ts'
+import { hasBody, methods, refuse, refuseRaw, sendJson } from './answer.ts'
 import type { App } from './app.ts'
-import { type Callers, certificateOn } from './callers.ts'
+import { certificateOn, type HttpAuthenticator } from './callers.ts'
 import type { Health } from './health.ts'
 import { type AllowedHosts, hostOf } from './hosts.ts'
-import { Pace } from './pace.ts'
-import { passOver } from './passed-over.ts'
+import { RequestRateLimiter } from './pace.ts'
+import { declineUpgrade } from './passed-over.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
 import type { FoundRoute } from './route.ts'
-import { type Asked, takeTarget } from './target.ts'
+import { type RequestTarget, takeTarget } from './target.ts'
 import { type WebSocketRoute, WebSockets } from './web-sockets.ts'
 import { type GuardedRequest, type Permissions, WriteGuard, type WriteKind } from './write-guard.ts'
 
@@ -46,7 +46,7 @@ export interface HttpOptions {
   readonly tls?: TlsCredentials | null
   readonly clock: Clock
   readonly log: RateLimitedLog
-  readonly loginLog: LoginLog
+  readonly loginLog: AuthenticationLog
   /** `--http-writes`. Defaults to `local`. */
   readonly writePolicy?: HttpWrites | undefined
   /** `--console`. Defaults to `on`. */
@@ -141,15 +141,15 @@ export class HttpServer {
   /** An action to run once the connection has no request in flight. */
   readonly #next = new WeakMap<Socket, () => void>()
   readonly #webSockets: WebSockets
-  readonly #healthPace: Pace
+  readonly #healthPace: RequestRateLimiter
   /** The rate limiter for everything except health checks. Routes charge it extra for large responses. */
-  readonly pace: Pace
+  readonly pace: RequestRateLimiter
   #servers: readonly Server[] = []
   /** Connections in their TLS handshake, by client address and port. */
   readonly #greeting = new Map<string, Socket>()
-  readonly #guests = new Guests(bounds.connectionsMax)
+  readonly #guests = new UnauthenticatedConnections(bounds.connectionsMax)
   /** Null until the users are loaded, or if the listener has no authentication. */
-  #callers: Callers | null = null
+  #callers: HttpAuthenticator | null = null
   #build: (() => Promise<App>) | null = null
   #app: Promise<App> | null = null
 
@@ -157,8 +157,8 @@ export class HttpServer {
     this.#options = options
     this.#webSockets = new WebSockets(options.log)
     this.#guard = new WriteGuard(options.writePolicy ?? 'local', options.hosts, options.consoleMode)
-    this.#healthPace = new Pace(bounds.health, options.clock)
-    this.pace = new Pace(bounds.routes, options.clock)
+    this.#healthPace = new RequestRateLimiter(bounds.health, options.clock)
+    this.pace = new RequestRateLimiter(bounds.routes, options.clock)
   }
 
   /** Throws `LISTEN` if the port cannot be bound. */
@@ -181,7 +181,7 @@ export class HttpServer {
   }
 
   /** Starts serving routes in addition to the health checks. `build` is called on the first request for a route. */
-  serve(build: () => Promise<App>, callers: Callers | null = null, writes: Writes | null = null): void {
+  serve(build: () => Promise<App>, callers: HttpAuthenticator | null = null, writes: Writes | null = null): void {
     this.#build = build
     this.#callers = callers
     this.#writes = writes
@@ -242,7 +242,7 @@ export class HttpServer {
     server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => this.#onConnection(socket))
     server.on('upgrade', (request, socket, head) => {
       if (request.headers.upgrade?.toLowerCase() === 'websocket') this.#onUpgrade(request, socket, head)
-      else this.#whenAnswered(socket as Socket, () => passOver(server, request, socket, head))
+      else this.#whenAnswered(socket as Socket, () => declineUpgrade(server, request, socket, head))
     })
     // Handle `Expect` here, so that Node sends no `100 Continue` for a body that will be rejected.
     server.on('checkContinue', (request, response) => this.#onRequest(request, response))
@@ -344,7 +344,7 @@ export class HttpServer {
   }
 
   /** Only refused write requests pass through the rate limiter. */
-  #onWrite(request: IncomingMessage, response: ServerResponse, asked: Asked, write: WritePath): void {
+  #onWrite(request: IncomingMessage, response: ServerResponse, asked: RequestTarget, write: WritePath): void {
     const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked, write)
     if (refusal === null) {
       this.#writes?.serve(request, response, write.found as FoundRoute)
@@ -358,18 +358,18 @@ export class HttpServer {
     this.pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
   }
 
-  #writeRefusal(request: IncomingMessage, asked: Asked, { found, allow }: WritePath): Problem | null {
+  #writeRefusal(request: IncomingMessage, asked: RequestTarget, { found, allow }: WritePath): Problem | null {
     if (found === null)
       return problem('METHOD_NOT_ALLOWED', `${request.method} is not served here`, `send one of ${allow}`)
     if (!this.#options.health.isReady || this.#writes === null) return this.#notReady(request)
     return this.#guard.refusalOf(this.#guarded(request, asked), found.kind)
   }
 
-  #guarded(request: IncomingMessage, { host }: Asked): GuardedRequest {
+  #guarded(request: IncomingMessage, { host }: RequestTarget): GuardedRequest {
     return { request, host, isAuthenticated: this.#callers?.areAuthenticated === true }
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse, asked: Asked, isHealth: boolean): void {
+  #answer(request: IncomingMessage, response: ServerResponse, asked: RequestTarget, isHealth: boolean): void {
     const pages = this.#options.consoleMode === 'off' ? undefined : this.#options.pages
     const refusal = this.#refusalOf(request, asked)
     const isOfClient = refusal?.code === 'FOREIGN_HOST' || refusal?.code === 'LOGIN_REQUIRED'
@@ -385,13 +385,13 @@ export class HttpServer {
   /** Health checks depend on nothing that could fail or would have to be loaded. */
   #answerHealth(request: IncomingMessage, response: ServerResponse): void {
     if (pathOf(request) === '/livez') {
-      answer(request, response, 200, { status: 'alive' })
+      sendJson(request, response, 200, { status: 'alive' })
       return
     }
     const { health } = this.#options
     const verdict = pathOf(request) === '/readyz' ? health.verdict() : health.replicasVerdict()
     const status = verdict.status === 'ready' ? 200 : 503
-    this.#mayHearWhy(request).then(mayHear => answer(request, response, status, mayHear ? verdict : inCodes(verdict)))
+    this.#mayHearWhy(request).then(mayHear => sendJson(request, response, status, mayHear ? verdict : inCodes(verdict)))
   }
 
   /**
@@ -447,7 +447,7 @@ export class HttpServer {
     return this.#options.hosts.allows(host) || isCertifiedAs(socket, hostOf(host ?? '') ?? '')
   }
 
-  #clientRefusal(request: IncomingMessage, asked: Asked): Problem | null {
+  #clientRefusal(request: IncomingMessage, asked: RequestTarget): Problem | null {
     if (!this.#allowsHost(request, asked.host)) return foreignHost(asked.host ?? '')
     // The console's scripts hold no data, and must load behind any proxy, so that the console can display the error.
     const isAllowed =
@@ -459,7 +459,7 @@ export class HttpServer {
     return null
   }
 
-  #refusalOf(request: IncomingMessage, asked: Asked): Problem | null {
+  #refusalOf(request: IncomingMessage, asked: RequestTarget): Problem | null {
     const refusal = this.#clientRefusal(request, asked)
     if (refusal !== null) return refusal
     const path = pathOf(request)
@@ -524,7 +524,7 @@ export class HttpServer {
     this.#plain.delete(socket as Socket)
     this.#admitted.delete(socket as Socket)
     const refusals = this.#guard.webSocketRefusalsOf(this.#guarded(request, asked))
-    const visitor = this.#callers?.visitor(request) ?? Promise.resolve(visitorOn(request.socket, null))
+    const visitor = this.#callers?.visitor(request) ?? Promise.resolve(clientContextOn(request.socket, null))
     visitor.then(
       visitor => this.#webSockets.open(pathOf(request), request, socket, head, { visitor, refusals }),
       error => {
@@ -534,7 +534,7 @@ export class HttpServer {
     )
   }
 
-  #upgradeRefusal(request: IncomingMessage, { host }: Asked): Problem | null {
+  #upgradeRefusal(request: IncomingMessage, { host }: RequestTarget): Problem | null {
     const { hosts, health } = this.#options
     const { origin } = request.headers
     if (!this.#allowsHost(request, host)) return foreignHost(host ?? '')

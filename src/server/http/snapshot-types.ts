@@ -1,22 +1,22 @@
 /** The snapshot from which all metrics are written. */
 
-import type { Activity } from '../../broker/activity/activity.ts'
+import type { ClusterActivity } from '../../broker/activity/activity.ts'
 import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { QueueCounts } from '../../broker/queues/api.ts'
-import type { QueueActivity } from '../../broker/queues/led-queue.ts'
+import type { QueueCounters } from '../../broker/queues/led-queue.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
 import type { ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { Topic, Traffic } from '../../engine/api/storage.ts'
 import type { DisklessFigures } from '../../engine/diskless/diskless.ts'
 import type { ClusterView } from '../../engine/health/cluster-view.ts'
-import type { Archive } from '../../engine/tiering/tiering.ts'
-import type { Subject } from './subject.ts'
+import type { Tiering } from '../../engine/tiering/tiering.ts'
+import type { NodeAccess } from './subject.ts'
 
 export interface QueueSnapshot {
   readonly partitions: readonly { readonly labels: string; readonly of: QueueCounts }[]
   /** For each group, the number of partitions whose counts are unknown. */
   readonly unknown: ReadonlyMap<string, number>
-  readonly activity: readonly (readonly [groupId: string, QueueActivity])[]
+  readonly activity: readonly (readonly [groupId: string, QueueCounters])[]
   /** The number of groups omitted because of the series limit. */
   readonly leftOut: number
   readonly lines: number
@@ -29,9 +29,9 @@ export interface Series<T> {
 }
 
 export interface Snapshot {
-  readonly subject: Subject
-  readonly requests: ReturnType<Subject['broker']>['requests']
-  readonly figures: ReturnType<ReturnType<Subject['engine']>['figures']>
+  readonly subject: NodeAccess
+  readonly requests: ReturnType<NodeAccess['broker']>['requests']
+  readonly figures: ReturnType<ReturnType<NodeAccess['engine']>['figures']>
   readonly nodeId: number
   readonly cluster: ClusterView
   readonly disk: { readonly totalBytes: number; readonly usableBytes: number }
@@ -40,13 +40,13 @@ export interface Snapshot {
   readonly partitionCount: number
   readonly storedBytes: number
   /** Null without an object store. */
-  readonly archive: Archive | null
-  readonly storeUse: Activity['storeUse']
+  readonly archive: Tiering | null
+  readonly storeUse: ClusterActivity['storeUse']
   readonly diskless: DisklessFigures | null
   /** Tiered storage totals over all partitions that this node reports. */
-  readonly archived: Archived | null
+  readonly archived: TieringTotals | null
   readonly storePrices: StorePrices
-  readonly topics: readonly ToldTopic[]
+  readonly topics: readonly ReportedTopic[]
   readonly partitions: readonly Series<Topic['partitions'][number]>[]
   readonly offsets: readonly Series<GroupOffset>[]
   /** All groups that this node coordinates. Only those in `groups` have their own series. */
@@ -62,7 +62,7 @@ export interface Snapshot {
   }
 }
 
-export interface Archived {
+export interface TieringTotals {
   readonly bytes: number
   readonly waitingBytes: number
   readonly waitingSeconds: number
@@ -72,7 +72,7 @@ export interface Archived {
  * A topic with the partitions that this node reports. `count` is the topic's total number of partitions, or null if
  * another node reports that.
  */
-export interface ToldTopic extends Pick<Topic, 'name' | 'internal' | 'partitions'> {
+export interface ReportedTopic extends Pick<Topic, 'name' | 'internal' | 'partitions'> {
   readonly count: number | null
   /**
    * The traffic through this node, regardless of current leadership. A counter that fell and rose with leadership would

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Topic } from '../../engine/api/storage.ts'
-import { toldOf, topicsWithRoom } from './snapshot.ts'
+import { reportedTopicOf, topicsWithinLimit } from './snapshot.ts'
 
 const topic = (name: string, partitions: number, internal = false) =>
   ({ name, internal, partitions: Array.from({ length: partitions }) }) as unknown as Topic
@@ -10,11 +10,11 @@ describe('a snapshot', () => {
   it('has the topics that there is room for, whole ones, those of ours last', () => {
     const topics = [topic('__consumer_offsets', 50, true), topic('a', 1_500), topic('b', 600), topic('c', 480)]
     assert.deepEqual(
-      topicsWithRoom(topics, 2_000 * 8 + 15).map(({ name }) => name),
+      topicsWithinLimit(topics, 2_000 * 8 + 15).map(({ name }) => name),
       ['a', 'c'],
     )
     assert.deepEqual(
-      topicsWithRoom(topics.slice(0, 2), 2_000 * 8 + 15).map(({ name }) => name),
+      topicsWithinLimit(topics.slice(0, 2), 2_000 * 8 + 15).map(({ name }) => name),
       ['a', '__consumer_offsets'],
     )
   })
@@ -28,7 +28,7 @@ describe('a snapshot', () => {
       }),
     })
     const told = (leaders: number[]) => {
-      const found = toldOf(topicOf(leaders), ({ leader }) => leader === 1)
+      const found = reportedTopicOf(topicOf(leaders), ({ leader }) => leader === 1)
       return [found?.partitions.map(({ index }) => index), found?.traffic.recordsIn]
     }
     assert.deepEqual(told([1, 2, 1]), [[0, 2], 3])

@@ -10,14 +10,14 @@
  */
 
 import type { GroupView } from '../../broker/gateway/group-view.ts'
-import type { Overview } from '../../broker/gateway/overview.ts'
+import type { BrokerOverview } from '../../broker/gateway/overview.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { viewCluster } from '../../engine/health/cluster-view.ts'
-import type { Archive } from '../../engine/tiering/tiering.ts'
+import type { Tiering } from '../../engine/tiering/tiering.ts'
 import { labelText } from './metric.ts'
 import { gatherQueues } from './queue-snapshot.ts'
-import type { Archived, Snapshot, ToldTopic } from './snapshot-types.ts'
-import { breathe, type Subject } from './subject.ts'
+import type { ReportedTopic, Snapshot, TieringTotals } from './snapshot-types.ts'
+import { type NodeAccess, yieldToEventLoop } from './subject.ts'
 
 /**
  * The most record timestamps that one scrape looks up. Each costs at most one disk read, and the results are cached.
@@ -35,7 +35,7 @@ const stepMax = 500
 
 type Partition = Topic['partitions'][number]
 
-export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
+export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
   const engine = subject.engine()
   const [disk] = await engine.logDirs()
   await engine.health.countReplicas()
@@ -46,8 +46,8 @@ export async function takeSnapshot(subject: Subject): Promise<Snapshot> {
   const shareGroups = groups.listed.flatMap(({ type, groupId }) => (type === 'share' ? groupId : []))
   const queues = await gatherQueues(subject, shareGroups, linesLeft)
   const isToldHere = toldBy(engine)
-  const wanted = all.filter(({ name }) => hasTopic(name)).flatMap(topic => toldOf(topic, isToldHere) ?? [])
-  const topics = topicsWithRoom(wanted, linesLeft - queues.lines)
+  const wanted = all.filter(({ name }) => hasTopic(name)).flatMap(topic => reportedTopicOf(topic, isToldHere) ?? [])
+  const topics = topicsWithinLimit(wanted, linesLeft - queues.lines)
   return {
     subject,
     requests: subject.broker().requests,
@@ -92,10 +92,10 @@ function toldBy(storage: Pick<Storage, 'nodeId' | 'quorum'>): (partition: Partit
   return ({ leader }) => leader === nodeId || (leader < 0 && hasOrphans)
 }
 
-export function toldOf(
+export function reportedTopicOf(
   { name, internal, partitions }: Pick<Topic, 'name' | 'internal' | 'partitions'>,
   isToldHere: (partition: Partition) => boolean,
-): ToldTopic | null {
+): ReportedTopic | null {
   const told = partitions.filter(isToldHere)
   const traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0 }
   for (const one of partitions) {
@@ -110,7 +110,7 @@ export function toldOf(
 /**
  * Selects the topics that fit into `linesMax`. A topic is included whole or not at all, and internal topics come last.
  */
-export function topicsWithRoom<T extends Pick<Topic, 'internal' | 'partitions'>>(
+export function topicsWithinLimit<T extends Pick<Topic, 'internal' | 'partitions'>>(
   topics: readonly T[],
   linesMax: number,
 ): readonly T[] {
@@ -134,22 +134,22 @@ async function storedBytesOf(topics: readonly Topic[]): Promise<number> {
   for (const { partitions } of topics) {
     for (const { storedBytes } of partitions) {
       bytes += storedBytes
-      if (++steps % stepMax === 0) await breathe()
+      if (++steps % stepMax === 0) await yieldToEventLoop()
     }
   }
   return bytes
 }
 
 async function archivedOf(
-  archive: Archive,
+  archive: Tiering,
   topics: readonly Topic[],
   isToldHere: (partition: Partition) => boolean,
   nowMs: number,
-): Promise<Archived> {
+): Promise<TieringTotals> {
   let [bytes, waitingBytes, sinceMs, steps] = [0, 0, nowMs, 0]
   for (const { settings, partitions } of topics) {
     for (const partition of partitions) {
-      if (++steps % stepMax === 0) await breathe()
+      if (++steps % stepMax === 0) await yieldToEventLoop()
       if (!isToldHere(partition)) continue
       const share = archive.shareOf(partition)
       bytes += share.archivedBytes
@@ -162,7 +162,7 @@ async function archivedOf(
   return { bytes, waitingBytes, waitingSeconds: (nowMs - sinceMs) / 1000 }
 }
 
-async function gatherGroups(overview: Overview) {
+async function gatherGroups(overview: BrokerOverview) {
   const { seriesMax, hasGroup } = overview.shownMetrics
   const listed = (await overview.groups()).groups
   const groups: GroupView[] = []
@@ -180,7 +180,7 @@ async function gatherGroups(overview: Overview) {
     groups.push(group)
     linesLeft -= linesOfOne.group + group.offsets.length * linesOfOne.offset
     leftOut.offsets += group.leftOut
-    await breathe()
+    await yieldToEventLoop()
   }
   return { listed, groups, leftOut, linesLeft }
 }

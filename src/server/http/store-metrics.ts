@@ -2,10 +2,10 @@
  * Metrics of the object store: requests, stored bytes and the upload backlog. They have no series if there is no store.
  */
 
-import { dollarsOfRoom } from '../../config/store-prices.ts'
+import { storageDollars } from '../../config/store-prices.ts'
 import type { StoreUse } from '../../engine/tiering/request-gate.ts'
 import { placesOf } from '../../engine/tiering/tiered-bytes.ts'
-import type { Archive } from '../../engine/tiering/tiering.ts'
+import type { Tiering } from '../../engine/tiering/tiering.ts'
 import type { Metric, Sample } from './metric.ts'
 import type { Snapshot } from './snapshot-types.ts'
 
@@ -117,7 +117,7 @@ export const storeMetrics: readonly Metric[] = [
     tell: ({ archive, storePrices }) => {
       if (archive === null) return []
       const { requests, byteDays } = archive.store
-      const dollars = new Map<StoreUse | 'room', number>([['room', dollarsOfRoom(storePrices, byteDays)]])
+      const dollars = new Map<StoreUse | 'room', number>([['room', storageDollars(storePrices, byteDays)]])
       for (const [operation, byUse] of requests) {
         const price = storePrices.request[operation]
         for (const [use, count] of byUse) dollars.set(use, (dollars.get(use) ?? 0) + count * price)
@@ -235,7 +235,7 @@ export const storeMetrics: readonly Metric[] = [
   },
 ]
 
-function of(figure: (archive: Archive) => number): (snapshot: Snapshot) => Iterable<Sample> | number {
+function of(figure: (archive: Tiering) => number): (snapshot: Snapshot) => Iterable<Sample> | number {
   return ({ archive }) => (archive === null ? [] : figure(archive))
 }
 

@@ -3,17 +3,17 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { HttpProblem } from './problem.ts'
-import type { Streamed } from './route.ts'
+import type { StreamedResponse } from './route.ts'
 
 const streamsMax = 64
 
-export interface StreamParts {
+export interface StreamDeps {
   readonly signal: AbortSignal
   /** Called before each chunk is sent. It waits for the client's quotas, and throws if the client may no longer read. */
   readonly beforeChunk: () => Promise<void>
 }
 
-export class Streams {
+export class ResponseStreams {
   #open = 0
 
   /** Throws `HttpProblem` if the limit on streams is reached. */
@@ -26,8 +26,8 @@ export class Streams {
   async send(
     request: IncomingMessage,
     response: ServerResponse,
-    streamed: Streamed,
-    parts: StreamParts,
+    streamed: StreamedResponse,
+    parts: StreamDeps,
   ): Promise<void> {
     const { signal, beforeChunk } = parts
     this.#open++
@@ -56,7 +56,7 @@ export class Streams {
   }
 }
 
-function headersOf({ contentType, fileName }: Streamed): Record<string, string> {
+function headersOf({ contentType, fileName }: StreamedResponse): Record<string, string> {
   return {
     'content-type': contentType,
     'cache-control': 'no-store',

@@ -5,8 +5,8 @@
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { Broker } from '../../broker/broker.ts'
-import type { Door } from '../../broker/gateway/gateway.ts'
-import type { Overview } from '../../broker/gateway/overview.ts'
+import type { Gateway } from '../../broker/gateway/gateway.ts'
+import type { BrokerOverview } from '../../broker/gateway/overview.ts'
 import type { Queues } from '../../broker/queues/api.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -14,7 +14,7 @@ import { setImmediate } from '../../platform/real-time.ts'
 import type { Caller } from '../auth/caller.ts'
 import type { ClientSettings } from '../kafka/listeners.ts'
 
-export interface Subject {
+export interface NodeAccess {
   readonly broker: () => Broker
   readonly engine: () => Engine
   readonly clock: Clock
@@ -22,7 +22,7 @@ export interface Subject {
   /** The wall clock time at which the node was started. */
   readonly startedAtMs: number
   /** The address of each listener. Null for a disabled one. */
-  readonly doors: () => DoorTexts
+  readonly doors: () => ListenerAddresses
   /** How Kafka clients connect. */
   readonly clientSettings?: () => ClientSettings
   /** The number of open connections for each listener. */
@@ -32,22 +32,22 @@ export interface Subject {
   readonly loopDelayMs: Histogram
 }
 
-export type DoorTexts = {
+export type ListenerAddresses = {
   readonly kafka: string
   readonly text: string | null
   readonly http: string | null
 }
 
 /** The node as one caller may see it, under that caller's ACLs. */
-export interface Seen extends Subject {
+export interface CallerView extends NodeAccess {
   readonly caller: Caller
   /** The broker under the caller's ACLs and quotas. */
-  readonly gateway: () => Door
-  readonly see: () => Overview
+  readonly gateway: () => Gateway
+  readonly see: () => BrokerOverview
   readonly queues: () => Queues
 }
 
-export function seenBy(subject: Subject, caller: Caller): Seen {
+export function callerViewOf(subject: NodeAccess, caller: Caller): CallerView {
   const { principal, alias, clientHost } = caller
   const gateway = () => subject.broker().door(principal, clientHost, alias)
   return {
@@ -60,6 +60,6 @@ export function seenBy(subject: Subject, caller: Caller): Seen {
 }
 
 /** Yields to the event loop. */
-export function breathe(): Promise<void> {
+export function yieldToEventLoop(): Promise<void> {
   return new Promise(resolve => setImmediate(resolve))
 }

@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { open, talk } from '../../../test/support/http.ts'
 import { nodeClock } from '../../platform/clock.ts'
-import { LoginLog } from '../logging/authentication-log.ts'
+import { AuthenticationLog } from '../logging/authentication-log.ts'
 import { RateLimitedLog } from '../logging/log.ts'
 import { Health } from './health.ts'
 import { AllowedHosts } from './hosts.ts'
@@ -14,7 +14,7 @@ describe('a request', () => {
   let server: HttpServer
   before(async () => {
     const silent = pino({ level: 'silent' })
-    const logs = { log: new RateLimitedLog(silent, nodeClock), loginLog: new LoginLog(silent, nodeClock) }
+    const logs = { log: new RateLimitedLog(silent, nodeClock), loginLog: new AuthenticationLog(silent, nodeClock) }
     const health = new Health()
     health.ready()
     const options = { host: '127.0.0.1', port: 0, hosts: new AllowedHosts([]), health, clock: nodeClock, ...logs }

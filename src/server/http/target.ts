@@ -13,13 +13,13 @@ const manyHosts = problem('BAD_REQUEST', 'the request has more than one Host hea
 const badHost = problem('BAD_REQUEST', 'the Host header is not a valid host', hint)
 const badTarget = problem('BAD_REQUEST', 'the target is neither a path nor a URL of http', 'ask for a path, as /readyz')
 
-export interface Asked {
+export interface RequestTarget {
   /** Undefined if an HTTP/1.0 client sent no Host header. */
   readonly host: string | undefined
 }
 
 /** Validates the target, and rewrites `request.url` to just the path and the query, whichever form the client used. */
-export function takeTarget(request: IncomingMessage): Asked | { readonly refusal: Problem } {
+export function takeTarget(request: IncomingMessage): RequestTarget | { readonly refusal: Problem } {
   const { url = '', httpVersion, headersDistinct } = request
   const { host: hosts = [] } = headersDistinct
   const [host] = hosts

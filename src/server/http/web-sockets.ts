@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream'
 import type { WebSocket, WebSocketServer } from 'ws'
 import { invariant } from '../../base/invariant.ts'
 import { type Address, plainHost } from '../../platform/sockets/address.ts'
-import type { Visitor } from '../auth/caller.ts'
+import type { ClientContext } from '../auth/caller.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import { type Problem, problem } from './problem.ts'
 import type { CommandRefusals } from './write-guard.ts'
@@ -17,7 +17,7 @@ export interface WebSocketRoute {
 }
 
 export interface WebSocketClient {
-  readonly visitor: Visitor
+  readonly visitor: ClientContext
   /** The commands that `WriteGuard` denies this client. */
   readonly refusals: CommandRefusals
 }

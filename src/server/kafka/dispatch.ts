@@ -9,14 +9,14 @@ import { apis } from '../../wire/api-keys.ts'
 import { peekRequest } from '../../wire/headers.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Service } from '../net/connection.ts'
-import type { AnswerSize } from '../net/connection-limits.ts'
+import type { ResponseSize } from '../net/connection-limits.ts'
 
 /**
  * A fetch returns up to `fetch.max.bytes`, so a connection runs one at a time. A produce response has a few bytes for
  * each partition, and producers pipeline. JoinGroup and SyncGroup wait for the group's other members, and the
  * coordinator bounds the memory that they hold. All other responses list topics, at worst all of them.
  */
-const answerSizes: ReadonlyMap<number, AnswerSize> = new Map([
+const answerSizes: ReadonlyMap<number, ResponseSize> = new Map([
   [apis.produce.key, 'small'],
   [apis.fetch.key, 'large'],
   [apis.shareFetch.key, 'large'],
@@ -25,7 +25,7 @@ const answerSizes: ReadonlyMap<number, AnswerSize> = new Map([
 ])
 
 /** `broker` is called for each request. */
-export function kafkaService(broker: () => Broker): Service & { answerSize(frame: Rope): AnswerSize } {
+export function kafkaService(broker: () => Broker): Service & { answerSize(frame: Rope): ResponseSize } {
   return {
     answerSize: (frame: Rope) => answerSizes.get(peekRequest(frame).apiKey) ?? 'medium',
     answer: (frame, connection) => broker().handle(frame, connection),

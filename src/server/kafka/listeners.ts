@@ -11,19 +11,19 @@ import { nodeClock } from '../../platform/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { Authenticator } from '../../security/authentication.ts'
 import { requestPrefixBytes } from '../../wire/headers.ts'
-import type { LoginLog } from '../logging/authentication-log.ts'
+import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import { kafkaFraming, type Service } from '../net/connection.ts'
 import { type ConnectionLimits, defaultLimits } from '../net/connection-limits.ts'
 import { Listener, type SharedLimits } from '../net/listener.ts'
-import { asksLogin, type KafkaListener, listenerText, usesTls } from '../settings/kafka-listeners.ts'
+import { isSaslProtocol, type KafkaListener, listenerText, usesTls } from '../settings/kafka-listeners.ts'
 import type { TlsSettings } from '../settings/tls-settings.ts'
 import type { Settings } from '../settings/types.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
-import { TlsDoor } from '../tls/handshake.ts'
-import { KafkaLogins } from './sasl.ts'
+import { TlsHandshaker } from '../tls/handshake.ts'
+import { KafkaSaslService } from './sasl.ts'
 
-export interface KafkaDoorsOptions {
+export interface KafkaListenersOptions {
   readonly service: Service
   /** If true, clients are served only after `admit`. See `ListenerOptions.opensLater`. */
   readonly opensLater: boolean
@@ -37,12 +37,12 @@ export interface KafkaDoorsOptions {
   readonly holdMs: (address: string) => number
   readonly currentQuotas: () => ConnectionQuotas
   readonly log: Logger
-  readonly loginLog: LoginLog
+  readonly loginLog: AuthenticationLog
   readonly onFatal: (error: Error) => void
 }
 
 /** An open listener, with the port that it was bound to. */
-export interface KafkaDoor extends KafkaListener {
+export interface BoundKafkaListener extends KafkaListener {
   readonly listener: Listener
 }
 
@@ -66,17 +66,17 @@ export interface ClientSettings {
  */
 const firstName = 'kafka'
 
-export class KafkaDoors {
-  readonly #doors: readonly KafkaDoor[]
+export class KafkaListeners {
+  readonly #doors: readonly BoundKafkaListener[]
 
-  private constructor(doors: readonly KafkaDoor[]) {
+  private constructor(doors: readonly BoundKafkaListener[]) {
     this.#doors = doors
   }
 
   /** Throws `LISTEN` if any address cannot be bound, after closing the listeners that were already open. */
-  static async open(options: KafkaDoorsOptions): Promise<KafkaDoors> {
+  static async open(options: KafkaListenersOptions): Promise<KafkaListeners> {
     const { settings, log } = options
-    const doors: KafkaDoor[] = []
+    const doors: BoundKafkaListener[] = []
     try {
       for (const wanted of settings.listeners ?? [shortWay(settings)]) {
         if (wanted.advertise !== null) log.info(`clients are told to connect to ${addressText(wanted.advertise)}`)
@@ -87,7 +87,7 @@ export class KafkaDoors {
       await Promise.all(doors.map(({ listener }) => listener.close(0)))
       throw error
     }
-    return new KafkaDoors(doors)
+    return new KafkaListeners(doors)
   }
 
   /** The address of the first listener. */
@@ -135,7 +135,8 @@ export class KafkaDoors {
     const listeners = this.#doors.map(({ name, protocol, host, port, advertise, tls, clientAuth, mechanisms }) => {
       const clientCertificate = tls !== null && clientAuth === 'required'
       const usesSasl =
-        asksLogin(protocol) || (settings.listeners === null && authenticator.mechanisms !== null && !clientCertificate)
+        isSaslProtocol(protocol) ||
+        (settings.listeners === null && authenticator.mechanisms !== null && !clientCertificate)
       const isEverywhere = host === '0.0.0.0' || host === '::'
       return {
         name,
@@ -153,7 +154,7 @@ export class KafkaDoors {
    * name `kafka`. `ownHost` is the host at which the other nodes reach this one.
    */
   addresses(ownHost: string): readonly (Address & { readonly name: string })[] {
-    const addressOf = ({ advertise, port }: KafkaDoor) => advertise ?? { host: ownHost, port }
+    const addressOf = ({ advertise, port }: BoundKafkaListener) => advertise ?? { host: ownHost, port }
     const named = this.#doors.filter(({ name }) => name !== firstName)
     return [
       { name: firstName, ...addressOf(this.#first) },
@@ -183,8 +184,8 @@ export class KafkaDoors {
     await Promise.all(this.#doors.map(({ listener }) => listener.close(graceMs)))
   }
 
-  get #first(): KafkaDoor {
-    return this.#doors[0] as KafkaDoor
+  get #first(): BoundKafkaListener {
+    return this.#doors[0] as BoundKafkaListener
   }
 }
 
@@ -209,36 +210,36 @@ async function openListener(
     log,
     loginLog,
     onFatal,
-  }: KafkaDoorsOptions,
+  }: KafkaListenersOptions,
 ): Promise<Listener> {
   const { requestBudgetBytesMax, connectionsMax, connectionsPerAddressMax, arrivalsPerSecondMax } =
     settings.broker.settings
   invariant(tls !== null || !usesTls(protocol), 'listeners with TLS have a certificate')
   const isShortWay = settings.listeners === null
-  const service = new KafkaLogins({
+  const service = new KafkaSaslService({
     service: broker,
     authenticator,
     mechanisms: mechanisms ?? settings.broker.settings.saslMechanisms,
-    isAlwaysAsked: asksLogin(protocol),
+    isAlwaysAsked: isSaslProtocol(protocol),
     isEncrypted: usesTls(protocol),
     sessionMsMax: settings.broker.settings.sessionMsMax,
     clock: nodeClock,
     log: loginLog,
   })
-  const audience = asksLogin(protocol) ? 'SASL clients' : 'clients'
+  const audience = isSaslProtocol(protocol) ? 'SASL clients' : 'clients'
   return Listener.open({
     name,
     tls:
       tls === null
         ? null
-        : new TlsDoor(await credentialsOf(tls), new RateLimitedLog(log, nodeClock), clientAuth, audience),
+        : new TlsHandshaker(await credentialsOf(tls), new RateLimitedLog(log, nodeClock), clientAuth, audience),
     host,
     port,
     portOption: 'port',
     advertise,
     beside,
     // An explicitly configured listener uses SASL only if its security protocol says so.
-    service: isShortWay || asksLogin(protocol) ? service : broker,
+    service: isShortWay || isSaslProtocol(protocol) ? service : broker,
     opensLater,
     sendsFiles,
     framing: kafkaFraming,
@@ -248,7 +249,7 @@ async function openListener(
     connectionsPerAddressMax,
     arrivalsPerSecondMax,
     currentQuotas,
-    asksLogin: () => asksLogin(protocol) || (isShortWay && authenticator.mechanisms !== null),
+    asksLogin: () => isSaslProtocol(protocol) || (isShortWay && authenticator.mechanisms !== null),
     holdMs,
     clock: nodeClock,
     log,

@@ -4,7 +4,12 @@ import { describe, it } from 'node:test'
 import { pino } from 'pino'
 import { flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import { AuthenticationFailed, type Authenticator, type Login, TooBusy } from '../../security/authentication.ts'
+import {
+  AuthenticationBusy,
+  AuthenticationFailed,
+  type Authenticator,
+  type Login,
+} from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
@@ -12,8 +17,8 @@ import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
-import { LoginLog } from '../logging/authentication-log.ts'
-import { KafkaLogins } from './sasl.ts'
+import { AuthenticationLog } from '../logging/authentication-log.ts'
+import { KafkaSaslService } from './sasl.ts'
 
 class Door {
   readonly clock = new ManualClock()
@@ -25,11 +30,11 @@ class Door {
     advertised: { host: 'here', port: 1 },
     signal: new AbortController().signal,
   }
-  readonly logins: KafkaLogins
+  readonly logins: KafkaSaslService
   /** Whether the connection ends with the last answer. */
   isShut = false
 
-  constructor(options: Partial<ConstructorParameters<typeof KafkaLogins>[0]> = {}) {
+  constructor(options: Partial<ConstructorParameters<typeof KafkaSaslService>[0]> = {}) {
     const loginOf = (user: string): Login => ({ principal: `User:${user}`, mechanism: 'PLAIN', expiresAtMs: null })
     const authenticator: Authenticator = {
       mechanisms: ['PLAIN', 'SCRAM-SHA-256'],
@@ -38,7 +43,7 @@ class Door {
         next: async message => {
           const text = message.toString()
           if (text === 'hello') return { toClient: Buffer.from('who?'), login: null }
-          if (text === 'one too many') throw new TooBusy('too many')
+          if (text === 'one too many') throw new AuthenticationBusy('too many')
           if (!this.users.has(text)) throw new AuthenticationFailed('nobody')
           return { toClient: Buffer.from('welcome'), login: loginOf(text) }
         },
@@ -47,7 +52,7 @@ class Door {
       byToken: () => assert.fail(),
       isStillValid: ({ principal }) => this.users.has(principal.slice(5)),
     }
-    this.logins = new KafkaLogins({
+    this.logins = new KafkaSaslService({
       service: {
         answerSize: () => 'small',
         answer: async (_frame, { principal }) => ropeOf(Buffer.from(principal)),
@@ -58,7 +63,7 @@ class Door {
       isEncrypted: false,
       sessionMsMax: 0,
       clock: this.clock,
-      log: new LoginLog(pino({ level: 'silent' }), this.clock),
+      log: new AuthenticationLog(pino({ level: 'silent' }), this.clock),
       ...options,
     })
   }

@@ -12,12 +12,12 @@ import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { Clock } from '../../io/clock.ts'
 import {
+  AuthenticationBusy,
   AuthenticationFailed,
   type Authenticator,
   type Login,
   type SaslExchange,
   type SaslMechanism,
-  TooBusy,
 } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { type Api, apis, servesVersion } from '../../wire/api-keys.ts'
@@ -25,11 +25,11 @@ import { decodeRequest, encodeResponse } from '../../wire/exchange.ts'
 import { peekRequest, type RequestPrefix } from '../../wire/headers.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import { visitorFrom } from '../auth/caller.ts'
-import type { LoginLog } from '../logging/authentication-log.ts'
-import { guestFrameBytesMax, type SentAnswer, type Service } from '../net/connection.ts'
+import { clientContextFrom } from '../auth/caller.ts'
+import type { AuthenticationLog } from '../logging/authentication-log.ts'
+import { type SentResponse, type Service, unauthenticatedFrameBytesMax } from '../net/connection.ts'
 
-export interface KafkaLoginsOptions {
+export interface KafkaSaslServiceOptions {
   readonly service: Service
   readonly authenticator: Authenticator
   /** The mechanisms enabled on this listener. Only those that the authenticator supports are offered. */
@@ -41,10 +41,10 @@ export interface KafkaLoginsOptions {
   /** `connections.max.reauth.ms`; 0 for no limit. */
   readonly sessionMsMax: number
   readonly clock: Clock
-  readonly log: LoginLog
+  readonly log: AuthenticationLog
 }
 
-interface Visit {
+interface SaslState {
   /** The connection as the wrapped service sees it, with the authenticated principal. */
   readonly context: ConnectionContext
   login: Login | null
@@ -63,11 +63,11 @@ interface Visit {
  */
 const roundsMax = 16
 
-export class KafkaLogins implements Service {
-  readonly #options: KafkaLoginsOptions
-  readonly #visits = new WeakMap<ConnectionContext, Visit>()
+export class KafkaSaslService implements Service {
+  readonly #options: KafkaSaslServiceOptions
+  readonly #visits = new WeakMap<ConnectionContext, SaslState>()
 
-  constructor(options: KafkaLoginsOptions) {
+  constructor(options: KafkaSaslServiceOptions) {
     this.#options = options
   }
 
@@ -93,7 +93,7 @@ export class KafkaLogins implements Service {
   }
 
   /** Not an async function, whose own promise would cost every request three more microtasks. */
-  answer(frame: Rope, connection: ConnectionContext): Promise<SentAnswer | null> {
+  answer(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
     try {
       return Promise.resolve(this.#answer(frame, connection))
     } catch (error) {
@@ -101,7 +101,7 @@ export class KafkaLogins implements Service {
     }
   }
 
-  #answer(frame: Rope, connection: ConnectionContext): SentAnswer | Promise<SentAnswer | null> {
+  #answer(frame: Rope, connection: ConnectionContext): SentResponse | Promise<SentResponse | null> {
     if (this.isGuest(connection) && ++this.#visitOf(connection).rounds > roundsMax) {
       throw new ProtocolError('it sent too many requests without authenticating')
     }
@@ -119,7 +119,7 @@ export class KafkaLogins implements Service {
     return this.#options.isAlwaysAsked || this.#options.authenticator.mechanisms !== null
   }
 
-  #mustBeIn(connection: ConnectionContext, visit: Visit | undefined): void {
+  #mustBeIn(connection: ConnectionContext, visit: SaslState | undefined): void {
     if (this.isGuest(connection))
       throw new ProtocolError('it sent a request before authenticating (security.protocol=SASL_…)')
     if (visit !== undefined && visit.endsMs <= this.#options.clock.monotonicMs()) {
@@ -127,7 +127,7 @@ export class KafkaLogins implements Service {
     }
   }
 
-  async #handshake(frame: Rope, request: RequestPrefix, connection: ConnectionContext): Promise<SentAnswer> {
+  async #handshake(frame: Rope, request: RequestPrefix, connection: ConnectionContext): Promise<SentResponse> {
     const api = apis.saslHandshake
     const { mechanism: wanted } = bodyOf(api, request, frame)
     const offered = (this.#options.authenticator.mechanisms ?? []).filter(each =>
@@ -152,7 +152,7 @@ export class KafkaLogins implements Service {
     } else {
       const steps = this.#options.authenticator.begin(
         mechanism,
-        visitorFrom(connection, this.#options.isEncrypted).place,
+        clientContextFrom(connection, this.#options.isEncrypted).place,
       )
       visit.exchange = { mechanism, steps, isBare: request.apiVersion === 0 }
     }
@@ -160,7 +160,7 @@ export class KafkaLogins implements Service {
     return { ...encodeResponse(api, request.apiVersion, request.correlationId, body), isLast: visit.hasFailed }
   }
 
-  async #authenticate(frame: Rope, request: RequestPrefix, connection: ConnectionContext): Promise<SentAnswer> {
+  async #authenticate(frame: Rope, request: RequestPrefix, connection: ConnectionContext): Promise<SentResponse> {
     const api = apis.saslAuthenticate
     const { authBytes } = bodyOf(api, request, frame)
     const answer = (error: KafkaErrorName, errorMessage: string | null, bytes: Buffer, sessionLifetimeMs = 0) =>
@@ -180,7 +180,7 @@ export class KafkaLogins implements Service {
     } catch (error) {
       // Close without a response. Clients treat SASL_AUTHENTICATION_FAILED as fatal, but retry after a closed
       // connection.
-      if (error instanceof TooBusy) return wordless
+      if (error instanceof AuthenticationBusy) return wordless
       if (!(error instanceof AuthenticationFailed)) throw error
       return { ...answer('SASL_AUTHENTICATION_FAILED', error.message, Buffer.alloc(0)), isLast: true }
     }
@@ -190,7 +190,7 @@ export class KafkaLogins implements Service {
    * Handles a raw SASL message after SaslHandshake version 0. That format cannot report a failure, so the connection
    * just closes. The authenticator has already logged the failure.
    */
-  async #bareStep(frame: Rope, connection: ConnectionContext, visit: Visit): Promise<SentAnswer> {
+  async #bareStep(frame: Rope, connection: ConnectionContext, visit: SaslState): Promise<SentResponse> {
     try {
       const { toClient } = await this.#step(flattenRope(frame), connection, visit)
       const length = Buffer.alloc(4)
@@ -202,11 +202,11 @@ export class KafkaLogins implements Service {
     }
   }
 
-  async #step(message: Buffer, connection: ConnectionContext, visit: Visit) {
+  async #step(message: Buffer, connection: ConnectionContext, visit: SaslState) {
     const { exchange } = visit
     if (exchange === null || visit.isBusy || visit.hasFailed)
       throw new ProtocolError('it continued an authentication that had already ended')
-    if (message.length > guestFrameBytesMax) throw new ProtocolError('its SASL message is too long')
+    if (message.length > unauthenticatedFrameBytesMax) throw new ProtocolError('its SASL message is too long')
     visit.isBusy = true
     try {
       const { toClient, login } = await exchange.steps.next(message)
@@ -227,7 +227,7 @@ export class KafkaLogins implements Service {
   }
 
   /** Starts a session. Returns its duration as reported to the client, with 0 for no limit. */
-  #begin(visit: Visit, login: Login): number {
+  #begin(visit: SaslState, login: Login): number {
     const { clock, sessionMsMax } = this.#options
     const untilExpiryMs = login.expiresAtMs === null ? Number.POSITIVE_INFINITY : login.expiresAtMs - clock.nowMs()
     const lifetimeMs = Math.max(1, Math.min(untilExpiryMs, sessionMsMax || Number.POSITIVE_INFINITY))
@@ -236,7 +236,7 @@ export class KafkaLogins implements Service {
     return Number.isFinite(lifetimeMs) ? Math.floor(lifetimeMs) : 0
   }
 
-  #visitOf(connection: ConnectionContext): Visit {
+  #visitOf(connection: ConnectionContext): SaslState {
     let visit = this.#visits.get(connection)
     if (visit === undefined) {
       const context = ofUser(connection, () => visit?.login?.principal ?? anonymous)
@@ -282,7 +282,7 @@ function ofUser(connection: ConnectionContext, principal: () => string): Connect
 }
 
 /** Closes the connection without sending a response. */
-const wordless: SentAnswer = { ...ropeOf(Buffer.alloc(0)), isLast: true }
+const wordless: SentResponse = { ...ropeOf(Buffer.alloc(0)), isLast: true }
 const notTheSame = 'Re-authentication must use the same user and the same mechanism'
 const isSame = (before: Login | null, { principal, mechanism }: Login) =>
   before === null || (before.principal === principal && before.mechanism === mechanism)

@@ -2,12 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pino } from 'pino'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { LoginLog } from './authentication-log.ts'
+import { AuthenticationLog } from './authentication-log.ts'
 
 test('refused logins and connections closed beside them share one line in ten seconds, which counts both', async () => {
   const lines: string[] = []
   const clock = new ManualClock()
-  const log = new LoginLog(pino({ base: null, timestamp: false }, { write: line => void lines.push(line) }), clock)
+  const log = new AuthenticationLog(
+    pino({ base: null, timestamp: false }, { write: line => void lines.push(line) }),
+    clock,
+  )
   const flood = () => {
     log.refused('192.0.2.1', 'wrong password')
     for (let i = 0; i < 5; i++) log.closed('192.0.2.1', 'closed a connection: too many')

@@ -6,7 +6,7 @@
 import type { Clock } from '../../io/clock.ts'
 import { type Logger, RateLimitedLog } from './log.ts'
 
-export class LoginLog {
+export class AuthenticationLog {
   readonly #log: RateLimitedLog
   #refused = 0
   #closed = 0

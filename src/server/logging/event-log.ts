@@ -3,7 +3,7 @@
  * `linesPerWindowMax` lines a second. The suppressed events are summarized in one line at the end of that second.
  */
 
-import type { BrokerEvent, ClusterEvent, Farewell, TransactionNews } from '../../engine/api/events.ts'
+import type { BrokerEvent, ClusterEvent, MemberRemovalReason, TransactionNews } from '../../engine/api/events.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Logger } from './log.ts'
 
@@ -129,7 +129,7 @@ function clusterLine(event: ClusterEvent): Line {
 
 const nodeStates = { down: 'is down', back: 'is back', joined: 'has joined the cluster' } as const
 
-const farewells: Readonly<Record<Farewell, string>> = {
+const farewells: Readonly<Record<MemberRemovalReason, string>> = {
   left: 'a member left',
   'session timeout': "a member's session timed out",
   'join timeout': 'a member did not join the rebalance in time',

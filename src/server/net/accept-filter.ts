@@ -6,7 +6,7 @@
 import { BlockList, type SocketAddress } from 'node:net'
 import { plainHost } from '../../platform/sockets/address.ts'
 
-export class Gate extends BlockList {
+export class AcceptFilter extends BlockList {
   readonly #isClosedTo: (address: string) => boolean
 
   /** `isClosedTo` is called once for each connection. */

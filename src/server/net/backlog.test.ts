@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Backlog } from './backlog.ts'
+import { AcceptBacklog } from './backlog.ts'
 
 const turn = () => new Promise(resolve => setImmediate(resolve))
 
 test('connections wait to be accepted as long as one is in every turn, and no longer', async () => {
-  const backlog = new Backlog()
+  const backlog = new AcceptBacklog()
   for (const nowMs of [0, 1, 2, 3]) {
     assert.equal(backlog.accepted(nowMs), nowMs)
     await turn()

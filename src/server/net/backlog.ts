@@ -3,7 +3,7 @@
  * queue is non-empty for as long as every iteration accepts one.
  */
 import { setImmediate } from '../../platform/real-time.ts'
-export class Backlog {
+export class AcceptBacklog {
   #sinceMs = 0
   #isWatched = false
   #hasAccepted = false

@@ -7,7 +7,7 @@ interface Waiting {
   readonly begin: () => void
 }
 
-export class CommandTurns {
+export class CommandOrder {
   readonly #waiting: Waiting[] = []
   #running = 0
   #isAlone = false

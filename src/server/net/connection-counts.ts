@@ -1,15 +1,15 @@
 /** Counts connections in total and by address, for `max.connections` and `max.connections.per.ip`. */
-export interface CrowdBounds {
+export interface ConnectionCountLimits {
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
 }
 
-export class Crowd {
-  readonly #bounds: () => CrowdBounds
+export class ConnectionCounts {
+  readonly #bounds: () => ConnectionCountLimits
   readonly #countByAddress = new Map<string, number>()
   #count = 0
 
-  constructor(bounds: () => CrowdBounds) {
+  constructor(bounds: () => ConnectionCountLimits) {
     this.#bounds = bounds
   }
 

@@ -8,13 +8,13 @@
  * `held` request may wait minutes for other clients, as JoinGroup does, and the component that holds it bounds its
  * memory.
  */
-export type AnswerSize = 'small' | 'medium' | 'large' | 'held'
+export type ResponseSize = 'small' | 'medium' | 'large' | 'held'
 
 export interface ConnectionLimits {
   readonly frameBytesMin: number
   readonly frameBytesMax: number
   /** The most requests whose response has not been sent yet, for each size class. */
-  readonly pendingMax: Readonly<Record<AnswerSize, number>>
+  readonly pendingMax: Readonly<Record<ResponseSize, number>>
   /** The limit on the bytes of requests in flight. A single larger request runs alone. */
   readonly inFlightBytesMax: number
   /** The limit on the bytes of responses that are queued behind an earlier request. */

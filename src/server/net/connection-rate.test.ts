@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Arrivals, unbounded } from './connection-rate.ts'
+import { ConnectionRate, unbounded } from './connection-rate.ts'
 
 /** What an address has saved up, whatever others do. */
 const own = 100
 
 /** How many of so many come in. */
 function letIn(
-  arrivals: Arrivals,
+  arrivals: ConnectionRate,
   address: string,
   count: number,
   { nowMs = 0, logsIn = true, waitMs = 0 } = {},
@@ -21,7 +21,7 @@ const isAbout = (count: number, wanted: number) => assert.ok(count >= wanted && 
 
 describe('new connections', () => {
   it('that have to log in are 500 a second, one after the other, and of others as many as come', () => {
-    const arrivals = new Arrivals(() => unbounded)
+    const arrivals = new ConnectionRate(() => unbounded)
     isAbout(letIn(arrivals, 'flood', 10_000), 500 + own)
     isAbout(letIn(arrivals, 'flood', 10_000, { nowMs: 100 }), 50 + 2)
     isAbout(letIn(arrivals, 'flood', 10_000, { nowMs: 60_000 }), 500 + own)
@@ -29,7 +29,7 @@ describe('new connections', () => {
   })
 
   it('of other addresses come in beside a flood', () => {
-    const arrivals = new Arrivals(() => unbounded)
+    const arrivals = new ConnectionRate(() => unbounded)
     letIn(arrivals, 'flood', 10_000)
     isAbout(letIn(arrivals, 'good', 1_000), own)
     letIn(arrivals, 'flood', 10_000, { nowMs: 1_000 })
@@ -37,18 +37,18 @@ describe('new connections', () => {
   })
 
   it('are one in twenty, and what each address has saved up, where others wait to be accepted', () => {
-    const arrivals = new Arrivals(() => unbounded)
+    const arrivals = new ConnectionRate(() => unbounded)
     isAbout(letIn(arrivals, 'flood', 2_000, { waitMs: 200 }), 100 + own)
     isAbout(letIn(arrivals, 'good', own, { waitMs: 200 }), own)
   })
 
   it('are as many as max.connection.creation.rate says, whether they log in or not', () => {
-    const arrivals = new Arrivals(() => 10)
+    const arrivals = new ConnectionRate(() => 10)
     isAbout(letIn(arrivals, 'flood', 1_000, { logsIn: false }), 10 + own)
     assert.match(
       arrivals.whyNot('flood', { logsIn: true, nowMs: 0, waitMs: 0 }) ?? '',
       /max\.connection\.creation\.rate/,
     )
-    isAbout(letIn(new Arrivals(() => 2_000), 'fleet', 5_000), 2_000 + own)
+    isAbout(letIn(new ConnectionRate(() => 2_000), 'fleet', 5_000), 2_000 + own)
   })
 })

@@ -3,7 +3,7 @@
  * takes half a millisecond of the event loop. A flood of attempts then gets only a bounded share of the loop. Each
  * address also has a small allowance of its own, so a flooding client blocks only its own address.
  */
-import { NewestMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/newest-map.ts'
 import { TokenBucket } from '../../security/token-bucket.ts'
 
 /** The default of `max.connection.creation.rate`, which means no limit. */
@@ -29,7 +29,7 @@ const late = { ms: 200, oneOf: 20 }
 /** The most addresses tracked. Beyond that, the least recently seen are forgotten. */
 const addressesMax = 10_000
 
-export interface Arrival {
+export interface ConnectionAttempt {
   /** Whether the client has to authenticate. */
   readonly logsIn: boolean
   readonly nowMs: number
@@ -37,13 +37,13 @@ export interface Arrival {
   readonly waitMs: number
 }
 
-export class Arrivals {
+export class ConnectionRate {
   readonly #perSecondMax: () => number
   readonly #together = new TokenBucket(together)
   /** Counts the connections that arrived while the accept queue was backed up. */
   #passedOver = 0
   /** Buckets only for addresses that the shared bucket has turned away. */
-  readonly #byAddress = new NewestMap<string, TokenBucket>(addressesMax)
+  readonly #byAddress = new BoundedMap<string, TokenBucket>(addressesMax)
 
   /** `perSecondMax` returns `max.connection.creation.rate`. */
   constructor(perSecondMax: () => number) {
@@ -51,7 +51,7 @@ export class Arrivals {
   }
 
   /** Returns why a new connection is rejected. Returns null if it is accepted, and then counts it. */
-  whyNot(address: string, { logsIn, nowMs, waitMs }: Arrival): string | null {
+  whyNot(address: string, { logsIn, nowMs, waitMs }: ConnectionAttempt): string | null {
     const perSecondMax = this.#perSecondMax()
     const isSet = perSecondMax < unbounded
     if (!isSet && !logsIn) return null

@@ -11,7 +11,7 @@ import type { Socket } from 'node:net'
 import { BufferPool } from '../../base/buffer-pool.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
-import type { AnswerFrame } from '../../broker/broker.ts'
+import type { ResponseFrame } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
@@ -21,12 +21,12 @@ import { anonymous, type Identity } from '../../security/principal.ts'
 import { type FrameLimits, FrameReader } from '../../wire/frame.ts'
 import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
 import { advertisedHost } from '../tls/advertised-host.ts'
-import type { AnswerSize, ConnectionLimits } from './connection-limits.ts'
-import { descriptorOf, FileAnswer } from './file-responses.ts'
-import { Outbox } from './outbox.ts'
+import type { ConnectionLimits, ResponseSize } from './connection-limits.ts'
+import { descriptorOf, FileResponse } from './file-responses.ts'
+import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
-import { type AnswerBudget, answerBytesMin } from './response-budget.ts'
-import { Untaken } from './unsent-bytes.ts'
+import { answerBytesMin, type ResponseBudget } from './response-budget.ts'
+import { UnsentBytes } from './unsent-bytes.ts'
 
 /** One request, as split from the incoming bytes. */
 export interface Frame {
@@ -58,7 +58,7 @@ export interface Framing<F extends Frame> {
 }
 
 /** The maximum request size before authentication. It allows for tokens, which can have several thousand bytes. */
-export const guestFrameBytesMax = 64 * 1024
+export const unauthenticatedFrameBytesMax = 64 * 1024
 
 /** A pool of buffers for large requests, shared by all Kafka connections. */
 const requestMemory = new BufferPool(16 << 20)
@@ -67,7 +67,7 @@ export const kafkaFraming = (limits: FrameLimits): Framing<Rope> => new FrameRea
 
 /** Handles the requests of a connection. */
 export interface Service<F extends Frame = Rope> {
-  answerSize(frame: F, connection: ConnectionContext): AnswerSize
+  answerSize(frame: F, connection: ConnectionContext): ResponseSize
   /** Whether the client still has to authenticate. Until then its requests must be small, and it has a deadline. */
   isGuest?(connection: ConnectionContext): boolean
   /** Called about once a second. Returns a reason to close the connection, or null to keep it. */
@@ -76,11 +76,11 @@ export interface Service<F extends Frame = Rope> {
    * Returns the encoded response, or null for a request that expects none. A `ProtocolError` closes the connection
    * after the responses to earlier requests are sent.
    */
-  answer(frame: F, connection: ConnectionContext): Promise<SentAnswer | null>
+  answer(frame: F, connection: ConnectionContext): Promise<SentResponse | null>
 }
 
 /** A response with optional hooks for what happens after it is sent. */
-export interface SentAnswer extends AnswerFrame {
+export interface SentResponse extends ResponseFrame {
   /** Called once, with whether the kernel accepted the whole response. */
   readonly settled?: (isSent: boolean) => void
   /** If true, the connection is closed after this response. */
@@ -112,7 +112,7 @@ export interface ConnectionHost<F extends Frame = Rope> {
   readonly answersAfterEnd: boolean
   readonly limits: ConnectionLimits
   readonly budget: RequestBudget
-  readonly answers: AnswerBudget
+  readonly answers: ResponseBudget
   readonly clock: Clock
   /** The advertised address. Null to advertise the address that the client connected to. */
   readonly advertise: Address | null
@@ -121,12 +121,12 @@ export interface ConnectionHost<F extends Frame = Rope> {
   /** Whether records may be sent with sendfile. Never true with TLS. */
   readonly sendsFiles: () => boolean
   /** Called when the connection has closed. `misdeed` says what the client did wrong, or is null. */
-  closed(connection: Connection<F>, misdeed: Misdeed | null): void
+  closed(connection: Connection<F>, misdeed: ClientViolation | null): void
   /** Reports a request failure that is not the client's fault. The connection then closes. */
   fault(error: unknown, connection: Connection<F>): void
 }
 
-export interface Misdeed {
+export interface ClientViolation {
   readonly kind: 'protocol' | 'unserved' | 'too slow' | 'over'
   readonly why: string
 }
@@ -135,11 +135,11 @@ export interface Misdeed {
 interface Pending {
   /** The bytes charged to the request budget for it. */
   bytes: number
-  readonly size: AnswerSize
+  readonly size: ResponseSize
   isAnswered: boolean
   /** The response will not be sent, because an earlier request failed or the connection has closed. */
   isDropped: boolean
-  answer: SentAnswer | null
+  answer: SentResponse | null
 }
 
 interface Taken<F extends Frame> {
@@ -158,7 +158,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   readonly #socket: Socket
   readonly #host: ConnectionHost<F>
   #state: 'open' | 'draining' | 'closing' | 'closed' = 'open'
-  #misdeed: Misdeed | null = null
+  #misdeed: ClientViolation | null = null
   #abort: AbortController | null = null
 
   readonly #frames: Framing<F>
@@ -178,8 +178,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   /** In arrival order. The entries before `#firstPending` are done. */
   #pending: (Pending | null)[] = []
   #firstPending = 0
-  readonly #pendingBySize: Record<AnswerSize, number> = { small: 0, medium: 0, large: 0, held: 0 }
-  readonly #inFlightBySize: Record<AnswerSize, number> = { small: 0, medium: 0, large: 0, held: 0 }
+  readonly #pendingBySize: Record<ResponseSize, number> = { small: 0, medium: 0, large: 0, held: 0 }
+  readonly #inFlightBySize: Record<ResponseSize, number> = { small: 0, medium: 0, large: 0, held: 0 }
   #inFlight = 0
   #inFlightBytes = 0
   #heldAnswerBytes = 0
@@ -188,9 +188,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
    * and nothing is read, not even the end of input.
    */
   #isSending = false
-  #fromFiles: FileAnswer | null = null
+  #fromFiles: FileResponse | null = null
   #fromFilesSinceMs = 0
-  readonly #outbox: Outbox<SentAnswer>
+  readonly #outbox: ResponseOutbox<SentResponse>
   #resting = false
   /** True while the client is throttled for exceeding its quota. Its socket is not read meanwhile. */
   #isQuiet = false
@@ -198,7 +198,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #hasEnded = false
   #hadRequest = false
   readonly #beganMs: number
-  readonly #untaken: Untaken
+  readonly #untaken: UnsentBytes
   /** When bytes were last sent or received. */
   #lastActivityMs: number
   #lastArrivalMs: number
@@ -216,9 +216,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.advertised = advertise ?? addressOf(advertisedHost(socket, host.listenerHost), socket.localPort)
     this.remote = addressOf(socket.remoteAddress, socket.remotePort)
     this.clientHost = kafkaHost(this.remote.host)
-    this.#untaken = new Untaken(socket)
-    this.#frames = host.framing(new LimitsByLogin(this, host.limits))
-    this.#outbox = new Outbox(socket, giveBack)
+    this.#untaken = new UnsentBytes(socket)
+    this.#frames = host.framing(new LimitsByAuthentication(this, host.limits))
+    this.#outbox = new ResponseOutbox(socket, giveBack)
     this.#beganMs = clock.monotonicMs()
     this.#lastActivityMs = this.#beganMs
     this.#lastArrivalMs = this.#beganMs
@@ -252,7 +252,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return this.#paused === 'no' && !this.isFrameArriving ? 'idle' : 'busy'
   }
 
-  get answerMemory(): AnswerBudget {
+  get answerMemory(): ResponseBudget {
     return this.#host.answers
   }
 
@@ -434,7 +434,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return null
   }
 
-  #begin(frame: F, frameBytes: number, size: AnswerSize): void {
+  #begin(frame: F, frameBytes: number, size: ResponseSize): void {
     const bytes = frameBytes + requestOverheadBytes
     const pending: Pending = { bytes, size, isAnswered: false, isDropped: false, answer: null }
     this.#pending.push(pending)
@@ -466,7 +466,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
 
   // Sending responses.
 
-  #settle(pending: Pending, answer: SentAnswer | null): void {
+  #settle(pending: Pending, answer: SentResponse | null): void {
     this.#account(pending)
     if (pending.isDropped) giveBack(answer, false)
     if (this.#state === 'closed') return
@@ -526,7 +526,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     }
   }
 
-  #write(answer: SentAnswer): void {
+  #write(answer: SentResponse): void {
     this.#heldAnswerBytes -= answer.length
     this.#lastActivityMs = this.#host.clock.monotonicMs()
     // An empty response belongs to a request that expects none, and exists only to throttle the client.
@@ -538,7 +538,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     else void this.#sendInSteps(answer)
   }
 
-  async #sendInSteps(answer: SentAnswer): Promise<void> {
+  async #sendInSteps(answer: SentResponse): Promise<void> {
     const moved = () => {
       this.#lastActivityMs = this.#host.clock.monotonicMs()
       this.#untaken.took(this.#lastActivityMs)
@@ -547,7 +547,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#isSending = true
     if (answer.inFiles !== undefined) {
       this.#fromFilesSinceMs = this.#host.clock.monotonicMs()
-      this.#fromFiles = new FileAnswer(this.#socket, answer, this.#host.answers, moved)
+      this.#fromFiles = new FileResponse(this.#socket, answer, this.#host.answers, moved)
     }
     const isSent = await (this.#fromFiles?.send() ?? sendLong(this.#socket, answer, moved))
     this.#fromFiles = null
@@ -651,7 +651,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /** Stops reading, sends the responses to earlier requests, and closes. */
-  #refuse(misdeed: Misdeed | null): void {
+  #refuse(misdeed: ClientViolation | null): void {
     if (this.#state === 'closed') return
     this.#misdeed ??= misdeed
     if (this.#state !== 'closing') {
@@ -687,7 +687,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
 /**
  * Frame size limits that are evaluated for each frame, because a client may send larger ones once it has authenticated.
  */
-class LimitsByLogin implements FrameLimits {
+class LimitsByAuthentication implements FrameLimits {
   readonly #client: { readonly isGuest: boolean }
   readonly #limits: ConnectionLimits
 
@@ -703,11 +703,11 @@ class LimitsByLogin implements FrameLimits {
 
   get bytesMax(): number {
     const { frameBytesMax } = this.#limits
-    return this.#client.isGuest ? Math.min(guestFrameBytesMax, frameBytesMax) : frameBytesMax
+    return this.#client.isGuest ? Math.min(unauthenticatedFrameBytesMax, frameBytesMax) : frameBytesMax
   }
 }
 
-function giveBack(answer: SentAnswer | null, isSent: boolean): void {
+function giveBack(answer: SentResponse | null, isSent: boolean): void {
   answer?.release?.()
   answer?.settled?.(isSent)
 }

@@ -11,7 +11,7 @@ import { nodeClock } from '../../platform/clock.ts'
 import { writeFrame } from '../../wire/frame.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
-import { kafkaFraming, type SentAnswer } from './connection.ts'
+import { kafkaFraming, type SentResponse } from './connection.ts'
 import { type ConnectionLimits, defaultLimits } from './connection-limits.ts'
 import { Listener } from './listener.ts'
 
@@ -96,7 +96,7 @@ describe('answers out of files', { skip: isWindows && 'sockets have no descripto
 
   /** Two stretches of the file between other bytes, and what is to arrive. */
   function answer(bytes: number): {
-    readonly answer: SentAnswer
+    readonly answer: SentResponse
     readonly expected: Buffer
     readonly given: boolean[]
   } {

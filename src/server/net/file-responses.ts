@@ -12,7 +12,7 @@
  */
 import type { Socket } from 'node:net'
 import { freeMemory } from '../../base/buffer-pool.ts'
-import type { AnswerMemory } from '../../broker/records/fetch-read.ts'
+import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 import { written } from '../../platform/sockets/large-writes.ts'
 import type { RecordsInFile, SentRope } from '../../wire/records-in-file.ts'
 
@@ -38,9 +38,9 @@ export function descriptorOf(socket: Socket): number | null {
 /** The unsent rest of a file range. */
 type Rest = Pick<RecordsInFile['place'], 'file' | 'position' | 'length' | 'failed'>
 
-export class FileAnswer {
+export class FileResponse {
   readonly #socket: Socket
-  readonly #memory: Pick<AnswerMemory, 'charge' | 'release'>
+  readonly #memory: Pick<ResponseMemory, 'charge' | 'release'>
   readonly #moved: () => void
   /** The parts that have not been passed to Node or the kernel yet, in order. */
   readonly #left: (Buffer | Rest)[]
@@ -57,7 +57,7 @@ export class FileAnswer {
   constructor(
     socket: Socket,
     { chunks, inFiles = [] }: SentRope,
-    memory: Pick<AnswerMemory, 'charge' | 'release'>,
+    memory: Pick<ResponseMemory, 'charge' | 'release'>,
     moved: () => void,
   ) {
     this.#socket = socket

@@ -12,20 +12,27 @@ import { bind } from '../../platform/sockets/bind.ts'
 import { shareReadsOfTls, withSharedReads } from '../../platform/sockets/shared-reads.ts'
 import type { Identity } from '../../security/principal.ts'
 import type { FrameLimits } from '../../wire/frame.ts'
-import { LoginLog } from '../logging/authentication-log.ts'
+import { AuthenticationLog } from '../logging/authentication-log.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
-import type { TlsDoor } from '../tls/handshake.ts'
-import { Gate } from './accept-filter.ts'
-import { Backlog } from './backlog.ts'
-import { Connection, type ConnectionHost, type Frame, type Framing, type Misdeed, type Service } from './connection.ts'
-import { Crowd } from './connection-counts.ts'
+import type { TlsHandshaker } from '../tls/handshake.ts'
+import { AcceptFilter } from './accept-filter.ts'
+import { AcceptBacklog } from './backlog.ts'
+import {
+  type ClientViolation,
+  Connection,
+  type ConnectionHost,
+  type Frame,
+  type Framing,
+  type Service,
+} from './connection.ts'
+import { ConnectionCounts } from './connection-counts.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
-import { Arrivals, unbounded } from './connection-rate.ts'
-import { part } from './parting.ts'
+import { ConnectionRate, unbounded } from './connection-rate.ts'
+import { disconnectGracefully } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
-import { AnswerBudget } from './response-budget.ts'
-import { Sweeper } from './sweeper.ts'
-import { type Guest, Guests } from './unauthenticated.ts'
+import { ResponseBudget } from './response-budget.ts'
+import { ConnectionSweeper } from './sweeper.ts'
+import { type UnauthenticatedConnection, UnauthenticatedConnections } from './unauthenticated.ts'
 
 /** The most throttled connections that are held open for one address. Further ones are closed at once. */
 const heldMax = 100
@@ -53,7 +60,7 @@ export interface ListenerOptions<F extends Frame = Rope> {
    */
   readonly opensLater?: boolean
   /** Null for plaintext. */
-  readonly tls?: TlsDoor | null
+  readonly tls?: TlsHandshaker | null
   readonly service: Service<F>
   readonly framing: (limits: FrameLimits) => Framing<F>
   /** Whether a client that has half-closed its connection still gets responses to its earlier requests. */
@@ -79,7 +86,7 @@ export interface ListenerOptions<F extends Frame = Rope> {
   readonly clock: Clock
   readonly log: Logger
   /** The log shared by all listeners. If omitted, the listener creates its own. */
-  readonly loginLog?: LoginLog
+  readonly loginLog?: AuthenticationLog
   /** Reports a request failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
@@ -87,7 +94,7 @@ export interface ListenerOptions<F extends Frame = Rope> {
 /** A listener's limits, for use by clients of another port. */
 export interface SharedLimits {
   readonly requests: RequestBudget
-  readonly responses: AnswerBudget
+  readonly responses: ResponseBudget
   /** Counts a connection until `leave` and returns null, or returns the limit that it would exceed. */
   enter(address: string): string | null
   leave(address: string): void
@@ -97,9 +104,9 @@ export class Listener<F extends Frame = Rope> {
   readonly #options: ListenerOptions<F>
   readonly #log: RateLimitedLog
   readonly #unserved = new Set<string>()
-  readonly #loginLog: LoginLog
+  readonly #loginLog: AuthenticationLog
   readonly #budget: RequestBudget
-  readonly #answers: AnswerBudget
+  readonly #answers: ResponseBudget
   readonly #host: ConnectionHost<F>
   /** Whether to use the shared read buffer. That is safe only with a framing that copies the bytes that it keeps. */
   readonly #sharesReads: boolean
@@ -107,10 +114,10 @@ export class Listener<F extends Frame = Rope> {
   readonly #connections = new Map<Connection<F>, string>()
   /** Sockets that are in their TLS handshake, or are being held before they are closed. */
   readonly #greeting = new Set<net.Socket>()
-  readonly #crowd: Crowd
-  readonly #guests: Guests
-  readonly #arrivals: Arrivals
-  readonly #backlog = new Backlog()
+  readonly #crowd: ConnectionCounts
+  readonly #guests: UnauthenticatedConnections
+  readonly #arrivals: ConnectionRate
+  readonly #backlog = new AcceptBacklog()
   /**
    * The hold time for the connection that has just passed the accept filter. Node passes it to `#accept` synchronously.
    */
@@ -118,22 +125,23 @@ export class Listener<F extends Frame = Rope> {
   #servers: readonly net.Server[] = []
   #port = 0
   #admits: boolean
-  readonly #sweeper: Sweeper
+  readonly #sweeper: ConnectionSweeper
   #onEmpty: (() => void) | null = null
 
   private constructor(options: ListenerOptions<F>) {
     this.#options = options
     this.#log = new RateLimitedLog(options.log, options.clock)
-    this.#loginLog = options.loginLog ?? new LoginLog(options.log, options.clock)
+    this.#loginLog = options.loginLog ?? new AuthenticationLog(options.log, options.clock)
     this.#admits = options.opensLater !== true
     const { beside = null, requestBudgetBytesMax, clock } = options
     this.#budget = beside === null ? new RequestBudget(requestBudgetBytesMax, clock) : beside.#budget
-    this.#answers = beside === null ? new AnswerBudget(requestBudgetBytesMax / 2) : beside.#answers
+    this.#answers = beside === null ? new ResponseBudget(requestBudgetBytesMax / 2) : beside.#answers
     const quotas = () => options.currentQuotas?.() ?? options
-    this.#crowd = beside === null ? new Crowd(quotas) : beside.#crowd
-    this.#guests = beside === null ? new Guests() : beside.#guests
-    this.#arrivals = beside === null ? new Arrivals(() => quotas().arrivalsPerSecondMax ?? unbounded) : beside.#arrivals
-    this.#sweeper = new Sweeper(options.clock, () => {
+    this.#crowd = beside === null ? new ConnectionCounts(quotas) : beside.#crowd
+    this.#guests = beside === null ? new UnauthenticatedConnections() : beside.#guests
+    this.#arrivals =
+      beside === null ? new ConnectionRate(() => quotas().arrivalsPerSecondMax ?? unbounded) : beside.#arrivals
+    this.#sweeper = new ConnectionSweeper(options.clock, () => {
       const nowMs = options.clock.monotonicMs()
       for (const connection of this.#connections.keys()) connection.sweep(nowMs)
       return this.#connections.size > 0
@@ -233,7 +241,7 @@ export class Listener<F extends Frame = Rope> {
     const connections = [...this.#connections.keys()].filter(mayDropRecords)
     if (connections.length === 0) return
     void this.#unlisten()
-    await part(connections, this.#options.clock)
+    await disconnectGracefully(connections, this.#options.clock)
   }
 
   /** Stops accepting, gives requests in flight `graceMs` to finish, and closes every connection. */
@@ -256,7 +264,7 @@ export class Listener<F extends Frame = Rope> {
   async #listen(port: number): Promise<void> {
     const allowHalfOpen = this.#options.answersAfterEnd ?? false
     const pauseOnConnect = this.#sharesReads && !this.#options.tls
-    const blockList = new Gate(address => this.#turnsAway(address))
+    const blockList = new AcceptFilter(address => this.#turnsAway(address))
     const server = () =>
       net.createServer({ ...socketOptions, allowHalfOpen, pauseOnConnect, blockList }, socket => this.#accept(socket))
     this.#servers = await bind({ ...this.#options, port, server })
@@ -318,7 +326,7 @@ export class Listener<F extends Frame = Rope> {
     this.#log.warn('too many', { client: address }, turnedAway(beyondQuota))
   }
 
-  #greet(accepted: net.Socket, address: string, tls: TlsDoor): void {
+  #greet(accepted: net.Socket, address: string, tls: TlsHandshaker): void {
     const guest = this.#receiveSocket(accepted, address)
     tls.enter(accepted, entered => {
       this.#greeting.delete(accepted)
@@ -342,20 +350,20 @@ export class Listener<F extends Frame = Rope> {
   }
 
   /** Counts a socket that has no `Connection` yet as unauthenticated. */
-  #receiveSocket(accepted: net.Socket, address: string): Guest {
-    const guest: Guest = { isGuest: true, destroy: () => accepted.destroy() }
+  #receiveSocket(accepted: net.Socket, address: string): UnauthenticatedConnection {
+    const guest: UnauthenticatedConnection = { isGuest: true, destroy: () => accepted.destroy() }
     this.#greeting.add(accepted)
     this.#receive(guest, address)
     return guest
   }
 
-  #receive(guest: Guest, address: string): void {
+  #receive(guest: UnauthenticatedConnection, address: string): void {
     const client = this.#guests.enter(guest, address, this.#options.clock.monotonicMs())
     if (client === null) return
     this.#loginLog.closed(client, 'closed a connection: too many are unauthenticated, most of them from this address')
   }
 
-  #closed(connection: Connection<F>, misdeed: Misdeed | null): void {
+  #closed(connection: Connection<F>, misdeed: ClientViolation | null): void {
     const address = this.#connections.get(connection) ?? ''
     this.#crowd.leave(address)
     this.#guests.leave(connection, address)
@@ -365,7 +373,7 @@ export class Listener<F extends Frame = Rope> {
   }
 
   /** Each client's unserved request is logged once, however often it retries. Past `unservedMax` the usual rate limit applies. */
-  #logClosed({ remote }: Connection<F>, { kind, why }: Misdeed): void {
+  #logClosed({ remote }: Connection<F>, { kind, why }: ClientViolation): void {
     if (this.#unserved.has(why)) return
     const isOwnLine = kind === 'unserved' && this.#unserved.size < unservedMax
     if (isOwnLine) this.#unserved.add(why)

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { type Rope, ropeFrom } from '../../base/rope.ts'
 import { nextTurn } from '../../platform/real-time.ts'
-import { Outbox } from './outbox.ts'
+import { ResponseOutbox } from './outbox.ts'
 
 async function connected(t: TestContext) {
   const server = createServer().listen(0, '127.0.0.1')
@@ -16,7 +16,12 @@ async function connected(t: TestContext) {
   for (const one of [client, socket]) t.after(() => void one.destroy())
   for (const one of [client, socket]) one.on('error', () => undefined)
   const done: [Rope, boolean][] = []
-  return { client, socket, done, outbox: new Outbox<Rope>(socket, (response, isSent) => done.push([response, isSent])) }
+  return {
+    client,
+    socket,
+    done,
+    outbox: new ResponseOutbox<Rope>(socket, (response, isSent) => done.push([response, isSent])),
+  }
 }
 
 test('a client that reads late gets every byte in order, and no memory is reused before the kernel has it', async t => {
@@ -25,7 +30,7 @@ test('a client that reads late gets every byte in order, and no memory is reused
   const source = random.bytes(100_000)
   const expected: Buffer[] = []
   let [added, sent] = [0, 0]
-  const outbox = new Outbox<Rope>(socket, (response, isSent) => {
+  const outbox = new ResponseOutbox<Rope>(socket, (response, isSent) => {
     if (isSent) sent++
     for (const chunk of response.chunks) chunk.fill(0)
   })

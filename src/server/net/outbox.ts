@@ -28,7 +28,7 @@ function flushDue(): void {
   for (const outbox of outboxes) outbox.flush()
 }
 
-export class Outbox<T extends Outgoing> {
+export class ResponseOutbox<T extends Outgoing> {
   readonly #socket: Socket
   readonly #done: (response: T, isSent: boolean) => void
   /**

@@ -5,7 +5,7 @@
  */
 import { type Clock, sleep } from '../../io/clock.ts'
 
-export interface Parting {
+export interface HalfClosable {
   readonly isOpen: boolean
   /** Milliseconds without a request. 0 while one is arriving, in flight or being responded to. */
   readonly idleMs: number
@@ -23,7 +23,7 @@ const idleMsMin = 20
 const pauseMsMax = 1000
 const partingMsMax = 2000
 
-export async function part(connections: readonly Parting[], clock: Clock): Promise<void> {
+export async function disconnectGracefully(connections: readonly HalfClosable[], clock: Clock): Promise<void> {
   const beganMs = clock.monotonicMs()
   const sending = new Set(connections)
   for (let ms = 0; ms < partingMsMax && connections.some(one => one.isOpen); ms = clock.monotonicMs() - beganMs) {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AnswerBudget, answerBytesMin } from './response-budget.ts'
+import { answerBytesMin, ResponseBudget } from './response-budget.ts'
 
 const mib = 1 << 20
 
 test('however many answers are held, together they have the budget, and each may have a little more', () => {
-  const budget = new AnswerBudget(32 * mib)
+  const budget = new ResponseBudget(32 * mib)
   const held = Array.from({ length: 500 }, () => {
     const bytes = budget.roomBytes
     budget.charge(bytes)
@@ -19,7 +19,7 @@ test('however many answers are held, together they have the budget, and each may
 })
 
 test('memory is short when less than a quarter is left', () => {
-  const budget = new AnswerBudget(32 * mib)
+  const budget = new ResponseBudget(32 * mib)
   budget.charge(24 * mib)
   assert.deepEqual([budget.isShort, budget.fits(1)], [false, false])
   budget.charge(1)

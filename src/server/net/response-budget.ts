@@ -6,7 +6,7 @@
  * next, and may always include one batch. If many clients read nothing, responses get smaller, but clients that do read
  * keep making progress. The budget is exceeded by at most `answerBytesMin` or one batch per connection.
  */
-import type { AnswerMemory } from '../../broker/records/fetch-read.ts'
+import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 
 /** The minimum allowance of a response. A socket usually accepts this much at once, so the memory is not held. */
 export const answerBytesMin = 64 * 1024
@@ -18,7 +18,7 @@ const answerPart = 1 / 4
  */
 const shortPart = 1 / 4
 
-export class AnswerBudget implements AnswerMemory {
+export class ResponseBudget implements ResponseMemory {
   readonly bytesMax: number
   #used = 0
 

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Guest, Guests } from './unauthenticated.ts'
+import { type UnauthenticatedConnection, UnauthenticatedConnections } from './unauthenticated.ts'
 
 function guest(name: string, gone: string[]) {
-  return { isGuest: true, destroy: () => void gone.push(name) } satisfies Guest
+  return { isGuest: true, destroy: () => void gone.push(name) } satisfies UnauthenticatedConnection
 }
 
 test('at the bound the oldest of the most crowded address goes, whoever comes', () => {
   const gone: string[] = []
-  const guests = new Guests(3)
+  const guests = new UnauthenticatedConnections(3)
   const good = guest('good', gone)
   assert.equal(guests.enter(good, '192.0.2.1', 0), null)
   for (const name of ['a', 'b', 'c', 'd']) guests.enter(guest(name, gone), '192.0.2.2', 0)
@@ -18,7 +18,7 @@ test('at the bound the oldest of the most crowded address goes, whoever comes', 
 
 test('who has logged in or left takes no place', () => {
   const gone: string[] = []
-  const guests = new Guests(2)
+  const guests = new UnauthenticatedConnections(2)
   const [first, second] = [guest('first', gone), guest('second', gone)]
   guests.enter(first, 'here', 0)
   guests.enter(second, 'here', 0)
@@ -32,7 +32,7 @@ test('who has logged in or left takes no place', () => {
 
 test('where half of the places are taken, those go that have dawdled for a second, and nobody else', () => {
   const gone: string[] = []
-  const guests = new Guests(8)
+  const guests = new UnauthenticatedConnections(8)
   guests.enter(guest('slow', gone), '192.0.2.1', 0)
   for (const name of ['a', 'b', 'c']) guests.enter(guest(name, gone), '192.0.2.2', 0)
   assert.equal(guests.enter(guest('soon', gone), '192.0.2.2', 900), null)

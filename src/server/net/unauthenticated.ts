@@ -5,7 +5,7 @@
  */
 import { openFilesLimit } from '../../platform/open-files.ts'
 
-export interface Guest {
+export interface UnauthenticatedConnection {
   /** Whether it is still unauthenticated. It may have authenticated since it was added. */
   readonly isGuest: boolean
   destroy(): void
@@ -19,10 +19,10 @@ const closedMax = 2
 /** Each connection takes a file descriptor, which the log's files need too. */
 const guestsMaxDefault = Math.min(5_000, Math.floor(openFilesLimit() / 4))
 
-export class Guests {
+export class UnauthenticatedConnections {
   readonly #guestsMax: number
   /** For each address, its connections with their arrival times, oldest first. */
-  readonly #byAddress = new Map<string, Map<Guest, number>>()
+  readonly #byAddress = new Map<string, Map<UnauthenticatedConnection, number>>()
   #count = 0
 
   constructor(guestsMax = guestsMaxDefault) {
@@ -30,7 +30,7 @@ export class Guests {
   }
 
   /** Adds a connection. Returns the address whose connections were evicted for it, or null if none were. */
-  enter(guest: Guest, address: string, nowMs: number): string | null {
+  enter(guest: UnauthenticatedConnection, address: string, nowMs: number): string | null {
     const others = this.#byAddress.get(address)
     if (others === undefined) this.#byAddress.set(address, new Map([[guest, nowMs]]))
     else others.set(guest, nowMs)
@@ -55,15 +55,15 @@ export class Guests {
     return this.#byAddress.get(address)?.size ?? 0
   }
 
-  leave(guest: Guest, address: string): void {
+  leave(guest: UnauthenticatedConnection, address: string): void {
     const guests = this.#byAddress.get(address)
     if (guests?.delete(guest) !== true) return
     this.#count--
     if (guests.size === 0) this.#byAddress.delete(address)
   }
 
-  #mostCrowded(): readonly [string, ReadonlyMap<Guest, number>] {
-    let most: readonly [string, ReadonlyMap<Guest, number>] = ['', new Map()]
+  #mostCrowded(): readonly [string, ReadonlyMap<UnauthenticatedConnection, number>] {
+    let most: readonly [string, ReadonlyMap<UnauthenticatedConnection, number>] = ['', new Map()]
     for (const entry of this.#byAddress) if (entry[1].size > most[1].size) most = entry
     return most
   }

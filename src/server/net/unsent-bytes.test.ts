@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import * as net from 'node:net'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { pino } from 'pino'
-import type { AnswerMemory } from '../../broker/records/fetch-read.ts'
+import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
 import { kafkaFraming } from './connection.ts'
@@ -25,7 +25,7 @@ describe('a client that takes nothing of its answer', () => {
   let listener: Listener
   let lines: string[]
   let client: net.Socket
-  let memory: AnswerMemory
+  let memory: ResponseMemory
 
   beforeEach(async () => {
     service = new FakeService()
@@ -53,7 +53,7 @@ describe('a client that takes nothing of its answer', () => {
     client.on('data', () => undefined)
     client.write(frameOf('large'))
     await service.untilBegun(1)
-    memory = service.asked[0]?.connection.answerMemory as AnswerMemory
+    memory = service.asked[0]?.connection.answerMemory as ResponseMemory
     service.reply('large', frameOf(Buffer.alloc(answerBytes - 4)))
     await settle()
   })

@@ -14,7 +14,7 @@ function queuedBytes(socket: Socket): number {
   return typeof writeQueueSize === 'number' ? writeQueueSize : 0
 }
 
-export class Untaken {
+export class UnsentBytes {
   readonly #socket: Socket
   #bytes = 0
   #sinceMs = 0

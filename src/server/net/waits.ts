@@ -2,7 +2,7 @@
  * The requests of a listener that wait for queue jobs. A wait ends when its client disconnects, and all end when the
  * node stops.
  */
-export class Waits {
+export class LongPolls {
   readonly #open = new Map<AbortController, () => boolean>()
   #isStopped = false
 

@@ -4,12 +4,12 @@ import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
-import type { Greeting } from './greeting.ts'
+import type { HandshakeResult } from './greeting.ts'
 
 /** Health names a caller from another cluster for this long after its last call. */
 const foreignMs = 15_000
 
-export class Complaints {
+export class PeerRefusalLog {
   readonly #log: RateLimitedLog
   /** The reasons already logged, for known nodes only. Node ids that unknown peers claim take no memory. */
   readonly #said = new Map<NodeId, Set<string>>()
@@ -31,7 +31,7 @@ export class Complaints {
   }
 
   /** At the end of each handshake that another node has begun. */
-  noteCaller(greeting: Greeting, self: NodeFacts, host: string): void {
+  noteCaller(greeting: HandshakeResult, self: NodeFacts, host: string): void {
     const peer = greeting.is === 'agreed' ? greeting.agreement.peer : greeting.is === 'refused' ? greeting.peer : null
     if (peer?.clusterId == null || self.clusterId === null || peer.clusterId === self.clusterId) return
     const caller = `node ${peer.nodeId} of another cluster (${topicIdText(peer.clusterId)}) at ${host}`

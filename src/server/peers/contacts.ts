@@ -5,22 +5,22 @@
 import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
-import { factsOf, type Greeting } from './greeting.ts'
-import { Reach } from './reach.ts'
+import { factsOf, type HandshakeResult } from './greeting.ts'
+import { Reconnector } from './reach.ts'
 
-export interface ContactParts {
+export interface ContactDeps {
   readonly clock: Clock
   readonly self: () => NodeFacts
   readonly isCutOff: () => boolean
-  readonly ask: (contact: Address) => Promise<Greeting>
+  readonly ask: (contact: Address) => Promise<HandshakeResult>
   /** Called when a node of this cluster has authenticated at that address. */
   readonly onFound: (peer: NodeFacts, contact: Address) => void
   /** Called each time an attempt finds a different cluster at that address. */
   readonly onForeign: (sentence: string) => void
 }
 
-export function reachForContacts(contacts: readonly Address[], parts: ContactParts): Reach {
-  return new Reach(parts.clock, parts.isCutOff, async () => {
+export function contactReconnector(contacts: readonly Address[], parts: ContactDeps): Reconnector {
+  return new Reconnector(parts.clock, parts.isCutOff, async () => {
     for (const contact of contacts) {
       if (!parts.isCutOff()) return
       const greeting = await parts.ask(contact)

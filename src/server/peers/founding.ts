@@ -5,9 +5,9 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { Formation, type FormationOutcome } from '../../node/formation.ts'
+import { ClusterFormation, type FormationOutcome } from '../../node/formation.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
-import type { Peers } from './network.ts'
+import type { PeerNetwork } from './network.ts'
 
 /**
  * The pause between two polling rounds. After a slow round it is as long as that round, because the machine may be
@@ -32,17 +32,17 @@ export interface FoundingOptions {
 
 /**
  * Resolves to a decision: found a cluster, with an id that the caller generates, or join an existing one. In either
- * case the caller stores the id and then announces it (`Peers.introduce`). Resolves to null if `signal` aborts first.
+ * case the caller stores the id and then announces it (`PeerNetwork.introduce`). Resolves to null if `signal` aborts first.
  *
  * Rejects if all other nodes refuse this one, or if their cluster is stateless. Writing an identity then would make the
  * directory unusable for the corrected command.
  */
 export async function findCluster(
-  peers: Peers,
+  peers: PeerNetwork,
   { clock, listenMs = 0, onWait, signal }: FoundingOptions,
 ): Promise<{ readonly do: 'found' } | { readonly do: 'join'; readonly clusterId: TopicId } | null> {
   const { nodeId, members } = peers.facts
-  const formation = new Formation(nodeId, members)
+  const formation = new ClusterFormation(nodeId, members)
   peers.onAsked = asker => {
     if (asker.clusterId === null && peers.facts.clusterId === null) formation.told(asker.nodeId)
     if (asker.clusterId !== null && asker.stateless == null) formation.called(asker.nodeId, asker.clusterId)

@@ -12,17 +12,17 @@ import type {
   NodeFacts,
 } from '../../wire/peer-handshake.ts'
 import { PeerStream } from './stream.ts'
-import type { Room } from './transport.ts'
+import type { ReadBufferSource } from './transport.ts'
 
-export type Greeting =
+export type HandshakeResult =
   /** The stream is paused, and its new owner must resume it. */
   | { readonly is: 'agreed'; readonly agreement: Agreement; readonly stream: PeerStream }
   | Extract<HandshakeStep, { readonly is: 'refused' }>
   /** The connection failed, or the other side does not speak the peer protocol. */
   | { readonly is: 'failed'; readonly error: Error; readonly wasTooSlow?: true }
 
-export interface GreetingParts {
-  readonly makeSocket: (room: Room) => Socket
+export interface HandshakeDeps {
+  readonly makeSocket: (room: ReadBufferSource) => Socket
   readonly handshake: DialerHandshake | AcceptorHandshake
   readonly clock: Clock
   readonly timeoutMs: number
@@ -37,12 +37,12 @@ export interface GreetingParts {
 const connectMsMax = 3_000
 
 /** `onDone` is called once. After that the stream is either closed or owned by the caller. */
-export function greet(
-  { makeSocket, handshake, clock, timeoutMs, memory }: GreetingParts,
-  onDone: (greeting: Greeting) => void,
+export function runHandshake(
+  { makeSocket, handshake, clock, timeoutMs, memory }: HandshakeDeps,
+  onDone: (greeting: HandshakeResult) => void,
 ): PeerStream {
   let isDone = false
-  const done = (greeting: Greeting) => {
+  const done = (greeting: HandshakeResult) => {
     if (isDone) return
     isDone = true
     for (const timer of timers) timer.cancel()
@@ -59,7 +59,7 @@ export function greet(
     if (!isDone) timers.push(clock.setTimer(delayMs, () => setImmediate(giveUp)))
   }
   giveUpIn(timeoutMs, () => true, { wasTooSlow: true })
-  const watched = (room: Room) => {
+  const watched = (room: ReadBufferSource) => {
     const socket = makeSocket(room)
     return socket.once('connectionAttempt', () => giveUpIn(connectMsMax, () => socket.connecting, {}))
   }
@@ -92,7 +92,7 @@ export function greet(
 }
 
 /** The facts that the peer reported about itself. They are authenticated only if the handshake was `agreed`. */
-export function factsOf(greeting: Greeting): NodeFacts | null {
+export function factsOf(greeting: HandshakeResult): NodeFacts | null {
   if (greeting.is === 'failed') return null
   return greeting.is === 'agreed' ? greeting.agreement.peer : greeting.peer
 }

@@ -10,12 +10,12 @@ import { anyNode, type JoinResponse, readJoinResponse, writeJoinResponse } from 
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
 import { otherCluster } from './contacts.ts'
-import { factsOf, type Greeting } from './greeting.ts'
-import type { Joiner, Peers } from './network.ts'
+import { factsOf, type HandshakeResult } from './greeting.ts'
+import type { Joiner, PeerNetwork } from './network.ts'
 import { refusalText } from './refusal-text.ts'
 import type { PeerStream } from './stream.ts'
 
-type Failed = Exclude<Greeting, { readonly is: 'agreed' }>
+type Failed = Exclude<HandshakeResult, { readonly is: 'agreed' }>
 
 /** Longer than a dial-back and two metadata changes may take. */
 const responseMsMax = 45_000
@@ -24,7 +24,7 @@ const dialBackMs = 10_000
 const joinsMax = 32
 
 /** Asks the node at an address of `--join` for an id. */
-export async function askToJoin(peers: Peers, contact: Address, clock: Clock): Promise<ContactResponse> {
+export async function askToJoin(peers: PeerNetwork, contact: Address, clock: Clock): Promise<ContactResponse> {
   const greeting = await peers.greetAt(contact, 'join')
   if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)
   const response = await responseOn(greeting.stream, clock)
@@ -35,7 +35,7 @@ export async function askToJoin(peers: Peers, contact: Address, clock: Clock): P
  * Checks which cluster a contact belongs to. It is for a node that has an identity but knows no other node, whose
  * directory may be from a standalone broker or another cluster.
  */
-export async function askForCluster(peers: Peers, contact: Address): Promise<ContactResponse> {
+export async function askForCluster(peers: PeerNetwork, contact: Address): Promise<ContactResponse> {
   const greeting = await peers.greetAt(contact, 'ask')
   if (greeting.is === 'agreed') greeting.stream.destroy()
   const [self, found] = [peers.facts, factsOf(greeting)]
@@ -48,7 +48,7 @@ export async function askForCluster(peers: Peers, contact: Address): Promise<Con
   return { is: 'admitted', clusterId: peer.clusterId, nodeId: self.nodeId, nodes }
 }
 
-function whyNotHeard({ facts: self }: Peers, contact: Address, greeting: Failed): ContactResponse {
+function whyNotHeard({ facts: self }: PeerNetwork, contact: Address, greeting: Failed): ContactResponse {
   const where = addressText(contact)
   if (greeting.is === 'failed') {
     const { error } = greeting
@@ -81,7 +81,7 @@ function responseOn(stream: PeerStream, clock: Clock): Promise<JoinResponse | nu
 }
 
 /** Starts accepting join requests on this node. */
-export function admitJoiners(peers: Peers, admitter: Admitter, log: Logger): void {
+export function admitJoiners(peers: PeerNetwork, admitter: Admitter, log: Logger): void {
   let underWay = 0
   const respond = async (joiner: Joiner): Promise<JoinResponse> => {
     const { diskId, nodeId: wanted, address } = joiner.peer
@@ -107,7 +107,12 @@ export function admitJoiners(peers: Peers, admitter: Admitter, log: Logger): voi
   }
 }
 
-async function dialBack(peers: Peers, { known }: Admitter, joiner: Joiner, diskId: DiskId): Promise<string | null> {
+async function dialBack(
+  peers: PeerNetwork,
+  { known }: Admitter,
+  joiner: Joiner,
+  diskId: DiskId,
+): Promise<string | null> {
   const { address } = joiner.peer
   if (address === null) return 'it names no address for other nodes'
   const whyNot = (why: string) =>

@@ -5,7 +5,7 @@ import { isSameFacts, type Neighbor, type Neighbors, type StatelessFacts } from 
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { anyNode } from '../../wire/peer-join.ts'
 import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.ts'
-import type { Peers } from './network.ts'
+import type { PeerNetwork } from './network.ts'
 
 /**
  * How long the facts from a peer's incoming handshake stay valid. A peer without a connection retries sooner than that.
@@ -16,12 +16,12 @@ const askMs = 2000
 
 export class PeerNeighbors implements Neighbors {
   readonly founders: readonly NodeId[]
-  readonly #peers: Peers
+  readonly #peers: PeerNetwork
   readonly #settings: ClusterSettings
   readonly #clock: Clock
   readonly #heard = new Map<NodeId, { readonly facts: NodeFacts; readonly atMs: number }>()
 
-  constructor(peers: Peers, settings: ClusterSettings, clock: Clock) {
+  constructor(peers: PeerNetwork, settings: ClusterSettings, clock: Clock) {
     this.founders =
       settings.join === undefined ? [peers.facts.nodeId, ...foundersOf(settings).map(one => one.nodeId)] : []
     this.#peers = peers

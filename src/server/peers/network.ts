@@ -27,8 +27,8 @@ import {
   AcceptorHandshake,
   type Agreement,
   DialerHandshake,
+  type HandshakeOptions,
   hasGivenUp,
-  type Introduction,
   lostDisksMax,
   type NodeFacts,
   namingLostDisk,
@@ -41,17 +41,17 @@ import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
 import { peersFirst } from '../tls/peers-first.ts'
 import type { SentRope } from './calls.ts'
-import { Complaints } from './complaints.ts'
-import { reachForContacts } from './contacts.ts'
-import { factsOf, type Greeting, greet } from './greeting.ts'
-import { Reach } from './reach.ts'
+import { PeerRefusalLog } from './complaints.ts'
+import { contactReconnector } from './contacts.ts'
+import { factsOf, type HandshakeResult, runHandshake } from './greeting.ts'
+import { Reconnector } from './reach.ts'
 import { refusalText } from './refusal-text.ts'
-import { Refusals } from './refusals.ts'
-import { Routes } from './routes.ts'
+import { PeerRefusals } from './refusals.ts'
+import { PeerRoutes } from './routes.ts'
 import { secretOf } from './secret.ts'
-import { Session, sessionChannels } from './session.ts'
+import { PeerSession, sessionChannels } from './session.ts'
 import type { PeerStream } from './stream.ts'
-import { type PeerTransport, plainTransport, type Room, tlsHandshakeByte } from './transport.ts'
+import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
 
 export type { PeerAddress }
 
@@ -68,7 +68,7 @@ export interface PeerSettings {
   readonly secret: Buffer | null
 }
 
-export interface PeerParts {
+export interface PeerDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -135,7 +135,7 @@ export interface PeerListener {
  * Handles another node's request to this node's broker. Resolves to null if the request expects no response. The
  * handler may release the frame's memory when it is done with it.
  */
-export type AnswerCall = (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null>
+export type PeerCallHandler = (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null>
 
 /** The state of the connection to another node, for display to operators. */
 export interface PeerStatus extends PeerAddress {
@@ -157,46 +157,46 @@ const isSameNode = (a: NodeFacts, b: NodeFacts) =>
   a.stateless?.era === b.stateless?.era &&
   (Object.keys(a) as (keyof NodeFacts)[]).every(name => name === 'stateless' || a[name] === b[name])
 
-export class Peers implements Network<PeerMessage>, Calls {
+export class PeerNetwork implements Network<PeerMessage>, Calls {
   /** Called after an identity query from a node that belongs, or may belong, to this cluster. */
   onAsked: ((asker: NodeFacts) => void) | null = null
   onJoin: ((joiner: Joiner) => void) | null = null
-  readonly complaints: Complaints
+  readonly complaints: PeerRefusalLog
   readonly #settings: PeerSettings
-  readonly #parts: PeerParts
+  readonly #parts: PeerDeps
   readonly #timing: PeerTiming
   readonly #transport: PeerTransport
   readonly #memory: BufferPool
-  readonly #secret: Introduction['secret']
+  readonly #secret: HandshakeOptions['secret']
   #facts: NodeFacts
   #factsFor = (_peer: NodeFacts | null) => this.#facts
   #listener: PeerListener | null = null
-  #answerCall: AnswerCall = async () => null
+  #answerCall: PeerCallHandler = async () => null
   #servers: readonly net.Server[] = []
   /** Unauthenticated incoming connections, oldest first. */
   readonly #strangers = new Set<PeerStream>()
-  readonly #sessions = new Map<NodeId, Session>()
-  readonly #reaches = new Map<NodeId, Reach>()
-  readonly #routes: Routes
-  readonly #contacts: Reach
+  readonly #sessions = new Map<NodeId, PeerSession>()
+  readonly #reaches = new Map<NodeId, Reconnector>()
+  readonly #routes: PeerRoutes
+  readonly #contacts: Reconnector
   /** The facts that each session's peer reported about itself. */
-  readonly #factsOf = new WeakMap<Session, NodeFacts>()
+  readonly #factsOf = new WeakMap<PeerSession, NodeFacts>()
   /** Outgoing handshakes in progress. */
   readonly #dialled = new Set<PeerStream>()
   readonly #troubles = new Map<NodeId, string>()
   readonly #absentSinceMs = new Map<NodeId, number>()
-  readonly #refusals: Refusals
+  readonly #refusals: PeerRefusals
   #sweeper: Timer | null = null
   #isClosed = false
 
-  private constructor(settings: PeerSettings, parts: PeerParts) {
+  private constructor(settings: PeerSettings, parts: PeerDeps) {
     const { nodeId, peers, secret } = settings
     const others = peers.map(peer => peer.nodeId)
     this.#settings = settings
     this.#parts = parts
     this.#timing = { ...defaultTiming, ...parts.timing }
-    this.#routes = new Routes(peers, this.#timing.greetingMs, this.#timing.greetingMsMax)
-    this.#contacts = reachForContacts(settings.contacts ?? [], {
+    this.#routes = new PeerRoutes(peers, this.#timing.greetingMs, this.#timing.greetingMsMax)
+    this.#contacts = contactReconnector(settings.contacts ?? [], {
       clock: parts.clock,
       self: () => this.#facts,
       isCutOff: () => settings.contacts !== undefined && this.#sessions.size === 0 && !this.#isClosed,
@@ -206,8 +206,8 @@ export class Peers implements Network<PeerMessage>, Calls {
     })
     this.#transport = parts.transport ?? plainTransport
     this.#memory = parts.memory ?? frameMemory
-    this.complaints = new Complaints(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
-    this.#refusals = new Refusals(parts.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
+    this.complaints = new PeerRefusalLog(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
+    this.#refusals = new PeerRefusals(parts.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
     this.#secret = secret === null ? null : secretOf(secret)
     const members = [...new Set([nodeId, ...others])].sort((a, b) => a - b)
     const { featureLevels } = parts
@@ -224,8 +224,8 @@ export class Peers implements Network<PeerMessage>, Calls {
     }
   }
 
-  static async listen(settings: PeerSettings, parts: PeerParts): Promise<Peers> {
-    const peers = new Peers(settings, parts)
+  static async listen(settings: PeerSettings, parts: PeerDeps): Promise<PeerNetwork> {
+    const peers = new PeerNetwork(settings, parts)
     const server = () => net.createServer({ noDelay: true, pauseOnConnect: true }, socket => peers.#admit(socket))
     peers.#servers = await bind({ ...settings.listen, portOption: 'peer-port', server })
     // The likely cause is a lack of file descriptors. The kernel keeps the connection queued.
@@ -281,7 +281,7 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   /** Connects to all other nodes. Called again when the node continues as a new incarnation. */
-  open(identity: PeerIdentity, listener: PeerListener, answerCall: AnswerCall): void {
+  open(identity: PeerIdentity, listener: PeerListener, answerCall: PeerCallHandler): void {
     this.introduce(identity)
     this.#listener = listener
     this.#answerCall = answerCall
@@ -314,22 +314,25 @@ export class Peers implements Network<PeerMessage>, Calls {
     channel: PeerChannel,
     wanted = anyNode,
     timeoutMs = this.#timing.greetingMsMax,
-  ): Promise<Greeting> {
+  ): Promise<HandshakeResult> {
     const { clock } = this.#parts
     const handshake = new DialerHandshake(this.#introduction(), channel, wanted)
     let ended = () => {}
     // Give this handshake priority over clients only once the peer has responded. A hung node must not slow down
     // clients.
-    const makeSocket = (room: Room) =>
+    const makeSocket = (room: ReadBufferSource) =>
       this.#transport.connect(address, room).once('secureConnect', () => {
         if (this.#dialled.has(stream)) ended = peersFirst.peer()
       })
-    const { promise, resolve } = Promise.withResolvers<Greeting>()
-    const stream: PeerStream = greet({ makeSocket, handshake, clock, timeoutMs, memory: this.#memory }, greeting => {
-      ended()
-      this.#dialled.delete(stream)
-      resolve(greeting)
-    })
+    const { promise, resolve } = Promise.withResolvers<HandshakeResult>()
+    const stream: PeerStream = runHandshake(
+      { makeSocket, handshake, clock, timeoutMs, memory: this.#memory },
+      greeting => {
+        ended()
+        this.#dialled.delete(stream)
+        resolve(greeting)
+      },
+    )
     this.#dialled.add(stream)
     return promise
   }
@@ -379,7 +382,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     if (this.#listener === null || this.#isClosed || this.#routes.to(nodeId) === undefined) return
     const isWanted = () => !this.#sessions.has(nodeId) && !this.#isClosed && this.#routes.to(nodeId) !== undefined
     const attempt = () => (this.#facts.nodeId > nodeId ? this.#connect(nodeId) : this.#knock(nodeId))
-    const reach = this.#reaches.get(nodeId) ?? new Reach(this.#parts.clock, isWanted, attempt)
+    const reach = this.#reaches.get(nodeId) ?? new Reconnector(this.#parts.clock, isWanted, attempt)
     this.#reaches.set(nodeId, reach)
     reach.wake()
   }
@@ -438,7 +441,7 @@ export class Peers implements Network<PeerMessage>, Calls {
   }
 
   /** Never rejects. */
-  async #dial(nodeId: NodeId, channel: PeerChannel, timeoutMs?: number): Promise<Greeting> {
+  async #dial(nodeId: NodeId, channel: PeerChannel, timeoutMs?: number): Promise<HandshakeResult> {
     const route = this.#routes.to(nodeId)
     if (route === undefined) return { is: 'failed', error: new Error('it has left the cluster') }
     const dialAt = async (at: Address) => {
@@ -483,7 +486,7 @@ export class Peers implements Network<PeerMessage>, Calls {
    * Whether a different node of this cluster is at the dialled address. Once the cluster records addresses, that means
    * a move, not a mistake in `--peers`.
    */
-  #hasMoved(greeting: Greeting): boolean {
+  #hasMoved(greeting: HandshakeResult): boolean {
     if (!this.#routes.areRecorded || greeting.is !== 'refused' || greeting.why !== 'other node') return false
     return greeting.peer !== null && !this.#isForeign(greeting.peer)
   }
@@ -507,24 +510,27 @@ export class Peers implements Network<PeerMessage>, Calls {
   #accept(accepted: net.Socket): void {
     const where = addressText({ host: accepted.remoteAddress ?? 'unknown', port: accepted.remotePort ?? 0 })
     const { clock } = this.#parts
-    const makeSocket = (room: Room) => this.#transport.accept(accepted, room)
+    const makeSocket = (room: ReadBufferSource) => this.#transport.accept(accepted, room)
     const handshake = new AcceptorHandshake(this.#introduction())
     const timeoutMs = this.#timing.greetingMsMax
     const ended = peersFirst.peer()
-    const stream: PeerStream = greet({ makeSocket, handshake, clock, timeoutMs, memory: this.#memory }, greeting => {
-      ended()
-      this.#strangers.delete(stream)
-      this.complaints.noteCaller(greeting, this.#facts, accepted.remoteAddress ?? 'unknown')
-      if (greeting.is === 'failed') this.#noteStranger(greeting.error, stream.firstByte, where)
-      else if (greeting.is === 'refused') this.#noteRefused(greeting, where)
-      else {
-        const { agreement } = greeting
-        const isVouchedFor = this.#transport.vouchesFor?.(accepted, agreement.peer.address) ?? true
-        if (agreement.channel === 'join') this.onJoin?.({ peer: agreement.peer, stream, isVouchedFor })
-        else if (isVouchedFor) this.#welcome(agreement, stream)
-        else stream.destroy()
-      }
-    })
+    const stream: PeerStream = runHandshake(
+      { makeSocket, handshake, clock, timeoutMs, memory: this.#memory },
+      greeting => {
+        ended()
+        this.#strangers.delete(stream)
+        this.complaints.noteCaller(greeting, this.#facts, accepted.remoteAddress ?? 'unknown')
+        if (greeting.is === 'failed') this.#noteStranger(greeting.error, stream.firstByte, where)
+        else if (greeting.is === 'refused') this.#noteRefused(greeting, where)
+        else {
+          const { agreement } = greeting
+          const isVouchedFor = this.#transport.vouchesFor?.(accepted, agreement.peer.address) ?? true
+          if (agreement.channel === 'join') this.onJoin?.({ peer: agreement.peer, stream, isVouchedFor })
+          else if (isVouchedFor) this.#welcome(agreement, stream)
+          else stream.destroy()
+        }
+      },
+    )
     this.#strangers.add(stream)
     const [longest] = this.#strangers
     if (this.#strangers.size > strangersMax) longest?.destroy()
@@ -548,7 +554,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     this.complaints.say(null, 'garbage', refusalText({ why: 'garbage', ...stranger }))
   }
 
-  #noteRefused(greeting: Extract<Greeting, { readonly is: 'refused' }>, where: string): void {
+  #noteRefused(greeting: Extract<HandshakeResult, { readonly is: 'refused' }>, where: string): void {
     const { why, peer, versions } = greeting
     if (why === 'not ready' || this.#hasMoved(greeting) || this.#facts.nodeId === anyNode) return
     // An address of `--join` may lead back to this node.
@@ -574,7 +580,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     else stream.destroy()
   }
 
-  #introduction(): Introduction {
+  #introduction(): HandshakeOptions {
     const self = this.#facts
     return {
       self,
@@ -623,12 +629,12 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   // Sessions.
 
-  #begin({ peer: facts, channel, version }: Agreement, stream: PeerStream): Session {
+  #begin({ peer: facts, channel, version }: Agreement, stream: PeerStream): PeerSession {
     const { nodeId, diskId, incarnation } = facts
     invariant(diskId !== null && this.#listener !== null, 'only nodes of a cluster have sessions')
     const listener = this.#listener
     const { clock, log } = this.#parts
-    const session: Session = new Session({ nodeId, diskId, incarnation }, version, {
+    const session: PeerSession = new PeerSession({ nodeId, diskId, incarnation }, version, {
       clock,
       timing: this.#timing,
       handleCall: this.#answerCall,
@@ -672,7 +678,7 @@ export class Peers implements Network<PeerMessage>, Calls {
    * Sends a newly connected node the addresses of all other connected nodes. Nodes can thus find each other without a
    * controller, and a node with old metadata can find a controller that it does not know.
    */
-  #tellAddresses(to: Session): void {
+  #tellAddresses(to: PeerSession): void {
     if (!this.#routes.areRecorded || (this.#factsOf.get(to)?.featureLevels[1] ?? 0) < elastic) return
     const nodes = [...this.#sessions.values()].flatMap(session => {
       const address = session.isUp && session !== to ? (this.#factsOf.get(session)?.address ?? null) : null
@@ -690,7 +696,7 @@ export class Peers implements Network<PeerMessage>, Calls {
 
   // Connection problems.
 
-  #note(nodeId: NodeId, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): void {
+  #note(nodeId: NodeId, greeting: Exclude<HandshakeResult, { readonly is: 'agreed' }>): void {
     const sentence = this.#troubleOf(nodeId, greeting)
     this.#troubles.set(nodeId, sentence)
     const kind = greeting.is === 'refused' && !this.#hasMoved(greeting) ? greeting.why : 'no answer'
@@ -711,7 +717,7 @@ export class Peers implements Network<PeerMessage>, Calls {
     return nowMs - sinceMs >= this.#timing.absentMsMax
   }
 
-  #troubleOf(nodeId: NodeId, greeting: Exclude<Greeting, { readonly is: 'agreed' }>): string {
+  #troubleOf(nodeId: NodeId, greeting: Exclude<HandshakeResult, { readonly is: 'agreed' }>): string {
     const where = this.#whereIs(nodeId)
     if (greeting.is === 'failed') return `node ${nodeId} at ${where} does not respond: ${greeting.error.message}`
     if (this.#hasMoved(greeting)) return `node ${nodeId} does not respond: another node has its address ${where}`

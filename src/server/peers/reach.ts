@@ -10,7 +10,7 @@ const firstWaitMs = 10
 const waitMsMax = 1_000
 const growth = 1.6
 
-export class Reach {
+export class Reconnector {
   readonly #clock: Clock
   /** Makes one attempt, and resolves when it has succeeded or failed. Never rejects. */
   readonly #attempt: () => Promise<void>

@@ -5,7 +5,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { RefusedDisk } from '../../cluster/refused-disk.ts'
+import { RefusedDiskError } from '../../cluster/refused-disk.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Refusal } from '../../wire/peer-handshake.ts'
 
@@ -15,7 +15,7 @@ interface Refused {
   readonly untilMs: number
 }
 
-export class Refusals {
+export class PeerRefusals {
   /** Rejects once the refusal is final. */
   readonly final: Promise<never>
   readonly #reject: (error: Error) => void
@@ -62,7 +62,9 @@ export class Refusals {
   /** Makes the refusal final at once, without waiting for the other nodes. */
   end(sentence: string, why: Refusal): void {
     this.#reject(
-      why === 'lost disk' || why === 'id in use' ? new RefusedDisk(sentence) : new TidelogError('CONFIG', sentence),
+      why === 'lost disk' || why === 'id in use'
+        ? new RefusedDiskError(sentence)
+        : new TidelogError('CONFIG', sentence),
     )
   }
 

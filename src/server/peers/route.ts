@@ -7,7 +7,7 @@
  */
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 
-export class Route {
+export class PeerRoute {
   #address: Address
   /** The address that the node announced when it last responded at `address`. */
   #alias: string | null = null

@@ -6,16 +6,16 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { PeerAddress } from '../../wire/peer-join.ts'
-import { Route } from './route.ts'
+import { PeerRoute } from './route.ts'
 
-export class Routes {
+export class PeerRoutes {
   #known: ReadonlyMap<NodeId, PeerAddress>
-  readonly #routes = new Map<NodeId, Route>()
-  readonly #newRoute: (address: Address) => Route
+  readonly #routes = new Map<NodeId, PeerRoute>()
+  readonly #newRoute: (address: Address) => PeerRoute
   #source: 'settings' | 'disk' | 'metadata' = 'settings'
 
   constructor(founders: readonly PeerAddress[], firstWaitMs: number, waitMsMax: number) {
-    this.#newRoute = address => new Route(address, firstWaitMs, waitMsMax)
+    this.#newRoute = address => new PeerRoute(address, firstWaitMs, waitMsMax)
     this.#known = new Map(founders.map(peer => [peer.nodeId, peer]))
     for (const peer of founders) this.#routes.set(peer.nodeId, this.#newRoute(peer))
   }
@@ -34,7 +34,7 @@ export class Routes {
     return this.#source !== 'settings'
   }
 
-  to(nodeId: NodeId): Route | undefined {
+  to(nodeId: NodeId): PeerRoute | undefined {
     return this.#routes.get(nodeId)
   }
 
@@ -62,7 +62,7 @@ export class Routes {
     return this.#source === 'metadata' && !this.#known.has(nodeId) && this.#routes.delete(nodeId)
   }
 
-  #routeAt(peer: PeerAddress): Route {
+  #routeAt(peer: PeerAddress): PeerRoute {
     const route = this.#routes.get(peer.nodeId) ?? this.#newRoute(peer)
     this.#routes.set(peer.nodeId, route)
     return route

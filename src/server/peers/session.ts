@@ -60,7 +60,7 @@ export interface SessionHost {
   readonly onFault: (error: unknown) => void
 }
 
-export class Session {
+export class PeerSession {
   readonly peer: Peer
   readonly #version: number
   readonly #host: SessionHost

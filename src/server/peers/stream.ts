@@ -12,7 +12,7 @@ import { type ArrivedFrame, FrameReader } from '../../wire/frame.ts'
 import { type PeerFrame, peerFrameBytesMin, type ReceivedFrame, readPeerFrame } from '../../wire/peer.ts'
 import { handshakeBytesMax } from '../../wire/peer-handshake.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import type { Room } from './transport.ts'
+import type { ReadBufferSource } from './transport.ts'
 
 /** A chunk up to this size costs less to copy than to pass to the kernel separately. */
 const copiedBytesMax = 2048
@@ -49,7 +49,7 @@ export class PeerStream {
   heardAtMs: number
   spokeAtMs: number
 
-  constructor(makeSocket: (room: Room) => Socket, clock: Clock, memory: BufferPool, owner: StreamOwner) {
+  constructor(makeSocket: (room: ReadBufferSource) => Socket, clock: Clock, memory: BufferPool, owner: StreamOwner) {
     this.#clock = clock
     this.#owner = owner
     this.#frames = new FrameReader(this.#limits, memory)

@@ -12,9 +12,9 @@ import { isIP, type Socket } from 'node:net'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
-import { handshakeMsMax, TlsDoor } from '../tls/handshake.ts'
+import { handshakeMsMax, TlsHandshaker } from '../tls/handshake.ts'
 import { peersFirst } from '../tls/peers-first.ts'
-import { type PeerTransport, plainTransport, type Room, tlsHandshakeByte } from './transport.ts'
+import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
 
 /** The limit on connections in their TLS handshake. At the limit, the oldest is closed. */
 const greetingMax = 64
@@ -32,7 +32,7 @@ export interface TlsTransportOptions {
 
 export class TlsTransport implements PeerTransport {
   readonly #options: TlsTransportOptions
-  readonly #door: TlsDoor
+  readonly #door: TlsHandshaker
   readonly #greeting = new Set<Socket>()
   /** The addresses that did not respond to plaintext, and are dialled with TLS. */
   readonly #secure = new Set<string>()
@@ -41,10 +41,10 @@ export class TlsTransport implements PeerTransport {
 
   constructor(options: TlsTransportOptions) {
     this.#options = options
-    this.#door = new TlsDoor(options.credentials, options.log, 'required', 'peers')
+    this.#door = new TlsHandshaker(options.credentials, options.log, 'required', 'peers')
   }
 
-  connect(address: Address, room: Room): Socket {
+  connect(address: Address, room: ReadBufferSource): Socket {
     const { takesBoth, credentials } = this.#options
     const where = addressText(address)
     const isSecure = !takesBoth || this.#secure.has(where)

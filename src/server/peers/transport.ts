@@ -7,10 +7,10 @@ import type { Address } from '../../platform/sockets/address.ts'
 import { connectWithSharedReads, withSharedReads } from '../../platform/sockets/shared-reads.ts'
 
 /** Called before each read. Returns the buffer to read into, or null if any buffer will do. */
-export type Room = () => Buffer | null
+export type ReadBufferSource = () => Buffer | null
 
 export interface PeerTransport {
-  connect(address: Address, room: Room): Socket
+  connect(address: Address, room: ReadBufferSource): Socket
   /**
    * Checks an accepted, paused connection. Calls `go` if it may proceed, and closes it otherwise. If omitted, every
    * connection proceeds at once.
@@ -19,7 +19,7 @@ export interface PeerTransport {
   /** Whether the node on this connection may claim the address that it announces. If omitted, it always may. */
   vouchesFor?(admitted: Socket, announced: Address | null): boolean
   /** Wraps an admitted socket for reading. */
-  accept(accepted: Socket, room: Room): Socket
+  accept(accepted: Socket, room: ReadBufferSource): Socket
 }
 
 /**

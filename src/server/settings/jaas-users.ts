@@ -6,7 +6,7 @@
 import type { FirstUser } from './first-user.ts'
 import type { Findings, GivenSetting } from './given-setting.ts'
 import { jaasForm, parseJaas } from './jaas.ts'
-import { asksLogin, type KafkaListener } from './kafka-listeners.ts'
+import { isSaslProtocol, type KafkaListener } from './kafka-listeners.ts'
 
 export const jaasConfig = 'sasl.jaas.config'
 const allowEveryone = 'allow.everyone.if.no.acl.found'
@@ -36,7 +36,7 @@ export function readJaasUsers(
 ): JaasUsers {
   const { errors, warnings } = findings
   const lines = new Map(settings.filter(({ name }) => name.endsWith(jaasConfig)).map(each => [each.name, each]))
-  const withSasl = listeners.filter(({ protocol }) => asksLogin(protocol)).map(({ name }) => name.toLowerCase())
+  const withSasl = listeners.filter(({ protocol }) => isSaslProtocol(protocol)).map(({ name }) => name.toLowerCase())
   const passwords = new Map<string, string>()
   const listenersOf = new Map<string, Set<string>>()
   for (const line of lines.values()) {

@@ -37,7 +37,7 @@ export interface KafkaListener {
 }
 
 export const usesTls = (protocol: SecurityProtocol) => protocol === 'SSL' || protocol === 'SASL_SSL'
-export const asksLogin = (protocol: SecurityProtocol) => protocol === 'SASL_PLAINTEXT' || protocol === 'SASL_SSL'
+export const isSaslProtocol = (protocol: SecurityProtocol) => protocol === 'SASL_PLAINTEXT' || protocol === 'SASL_SSL'
 
 /** The broker configs that define listeners. None of them is a command-line option. */
 export const listenerConfigs = [
@@ -110,8 +110,8 @@ export function readKafkaListeners(given: GivenListeners): ReadListeners {
     const isFirst = index === 0
     const port = (isFirst ? given.port : null) ?? where.port
     const tls = usesTls(protocol) ? own.tls : null
-    const clientAuth = asksLogin(protocol) && !own.hasOwnClientAuth ? 'none' : (tls?.clientAuth ?? 'none')
-    const isClosed = asksLogin(protocol) || clientAuth === 'required'
+    const clientAuth = isSaslProtocol(protocol) && !own.hasOwnClientAuth ? 'none' : (tls?.clientAuth ?? 'none')
+    const isClosed = isSaslProtocol(protocol) || clientAuth === 'required'
     const host = (isFirst ? given.host : null) ?? hostOf(where, isClosed || given.insecureListen)
     if (host === null) {
       warnings.push(

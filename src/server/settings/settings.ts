@@ -13,7 +13,7 @@ import type { NodeRole } from '../../cluster/record-tables.ts'
 import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfigs } from '../../config/configs.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Address, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
-import { BadPlace, parseStorePlace, type StorePlace } from '../../platform/store/place.ts'
+import { InvalidStoreLocation, parseStoreLocation, type StoreLocation } from '../../platform/store/place.ts'
 import { isEveryAddress, parseNodeId, readCluster, secretBytesMin } from './cluster-settings.ts'
 import { parseConfigFile } from './config-file.ts'
 import { readEnvironment } from './environment.ts'
@@ -29,7 +29,7 @@ import { logLevels, type OptionDefinition, optionTable } from './option-table.ts
 import { shardsMax } from './shards.ts'
 import { statelessDefaults, statelessProblems } from './stateless.ts'
 import { ownFiles, readTls, type TlsConfig, tlsConfigs } from './tls-settings.ts'
-import { type ClusterName, consoleModes, type DoorPort, httpWrites, type Settings } from './types.ts'
+import { type ClusterName, consoleModes, httpWrites, type ListenerPort, type Settings } from './types.ts'
 
 export { logLevels, type OptionDefinition, optionTable }
 
@@ -135,13 +135,13 @@ function interpret(
   const findAny = (name: string) =>
     places.map(settings => settings.findLast(setting => setting.name === name)).find(Boolean)
   const find: (name: OptionName | ListenerConfig | TlsConfig) => GivenSetting | undefined = findAny
-  const read = <T>(name: OptionName, parse: (text: string, isGiven: boolean) => T | Problem): T | undefined => {
+  const read = <T>(name: OptionName, parse: (text: string, isGiven: boolean) => T | InvalidSetting): T | undefined => {
     const definition: OptionDefinition | undefined = optionTable.find(option => option.name === name)
     const given = find(name)
     const text = given?.text ?? definition?.default ?? undefined
     if (text === undefined) return undefined
     const value = parse(text, given !== undefined)
-    if (!(value instanceof Problem)) return value
+    if (!(value instanceof InvalidSetting)) return value
     errors.push(`${given?.place ?? name}: '${text}' ${value.sentence}.`)
     return undefined
   }
@@ -175,7 +175,10 @@ function interpret(
   errors.push(...kafka.errors)
   findings.warnings.push(...kafka.warnings)
   const port = kafka.listeners?.[0]?.port ?? portOption
-  const nodeId = read('node-id', text => parseNodeId(text) ?? new Problem('must be a number from 0 to 2147483647'))
+  const nodeId = read(
+    'node-id',
+    text => parseNodeId(text) ?? new InvalidSetting('must be a number from 0 to 2147483647'),
+  )
   const given = {
     nodeId: nodeId ?? null,
     host: kafka.listeners?.[0]?.host ?? host ?? 'localhost',
@@ -310,10 +313,10 @@ function isThere(path: string, readFile: SettingSources['readFile']): boolean {
 }
 
 /** Unlike other errors, this one does not quote the value, which may hold a secret. */
-function readStore(given: GivenSetting | undefined, errors: string[]): StorePlace | null {
+function readStore(given: GivenSetting | undefined, errors: string[]): StoreLocation | null {
   if (given === undefined) return null
-  const place = parseStorePlace(given.text)
-  if (!(place instanceof BadPlace)) return place
+  const place = parseStoreLocation(given.text)
+  if (!(place instanceof InvalidStoreLocation)) return place
   errors.push(`${given.place}: the store's URL ${place.sentence}.`)
   return null
 }
@@ -322,10 +325,10 @@ function otherNodesBy(find: (name: OptionName) => GivenSetting | undefined): str
   return find('peers') ? '--peers names others' : '--peer-port lets others join'
 }
 
-function parseRoles(text: string): NodeRole | Problem {
+function parseRoles(text: string): NodeRole | InvalidSetting {
   const roles = new Set(text.split(',').map(role => role.trim()))
   if ([...roles].some(role => role !== 'broker' && role !== 'storage'))
-    return new Problem('must be broker, storage or broker,storage')
+    return new InvalidSetting('must be broker, storage or broker,storage')
   return roles.size === 2 ? 'both' : roles.has('broker') ? 'broker' : 'storage'
 }
 
@@ -356,82 +359,84 @@ function assignment({ text, place }: GivenSetting, errors: string[]): GivenSetti
 }
 
 /** Why a text is not a valid value for its setting, as the end of a sentence. */
-class Problem {
+class InvalidSetting {
   readonly sentence: string
   constructor(sentence: string) {
     this.sentence = sentence
   }
 }
 
-const parsePath = (text: string) => (text.trim() === '' ? new Problem('is not a folder') : text)
+const parsePath = (text: string) => (text.trim() === '' ? new InvalidSetting('is not a folder') : text)
 
 const parseVolume = (text: string) =>
-  /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? new Problem('must be a folder') : parsePath(text)
+  /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? new InvalidSetting('must be a folder') : parsePath(text)
 
-function parseHost(text: string): string | Problem {
+function parseHost(text: string): string | InvalidSetting {
   const host = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text
-  return /^[^\s[\]/]+$/.test(host) ? host : new Problem('is not a host name or address')
+  return /^[^\s[\]/]+$/.test(host) ? host : new InvalidSetting('is not a host name or address')
 }
 
-function parsePort(text: string): number | Problem {
+function parsePort(text: string): number | InvalidSetting {
   const port = /^\d{1,5}$/.test(text) ? Number(text) : Number.NaN
-  return port <= 65_535 ? port : new Problem('must be a port from 0 to 65535')
+  return port <= 65_535 ? port : new InvalidSetting('must be a port from 0 to 65535')
 }
 
-function parseShards(text: string): number | Problem {
+function parseShards(text: string): number | InvalidSetting {
   const shards = /^\d{1,3}$/.test(text) ? Number(text) : 0
-  return shards >= 1 && shards <= shardsMax ? shards : new Problem(`must be a number from 1 to ${shardsMax}`)
+  return shards >= 1 && shards <= shardsMax ? shards : new InvalidSetting(`must be a number from 1 to ${shardsMax}`)
 }
 
-function parsePeerPort(text: string): number | Problem {
+function parsePeerPort(text: string): number | InvalidSetting {
   const port = parsePort(text)
-  return port === 0 ? new Problem('must be a port that the other nodes know') : port
+  return port === 0 ? new InvalidSetting('must be a port that the other nodes know') : port
 }
 
 /** Reads the cluster secret from a file, ignoring surrounding whitespace. */
-function parseSecret(path: string, readFile: SettingSources['readFile']): Buffer | Problem {
+function parseSecret(path: string, readFile: SettingSources['readFile']): Buffer | InvalidSetting {
   try {
     const secret = Buffer.from(Buffer.from(readFile(path)).toString('latin1').trim(), 'latin1')
     if (secret.length >= secretBytesMin) return secret
-    return new Problem(`must hold at least ${secretBytesMin} characters, as 'openssl rand -hex 32' writes them`)
+    return new InvalidSetting(`must hold at least ${secretBytesMin} characters, as 'openssl rand -hex 32' writes them`)
   } catch (error) {
-    return new Problem(`cannot be read (${(error as Error).message})`)
+    return new InvalidSetting(`cannot be read (${(error as Error).message})`)
   }
 }
 
-function parseDoorPort(text: string, isGiven: boolean): DoorPort | null | Problem {
+function parseDoorPort(text: string, isGiven: boolean): ListenerPort | null | InvalidSetting {
   if (text === 'off') return null
   const port = parsePort(text)
-  return port instanceof Problem ? new Problem(`${port.sentence}, or off`) : { port, isGiven }
+  return port instanceof InvalidSetting ? new InvalidSetting(`${port.sentence}, or off`) : { port, isGiven }
 }
 
-function parseNames(text: string): readonly string[] | Problem {
+function parseNames(text: string): readonly string[] | InvalidSetting {
   const names = text.split(',').map(name => name.trim().toLowerCase())
   const isName = (name: string) => /^[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?$/.test(name)
-  return names.every(isName) ? names : new Problem('must be host names separated by commas, without ports')
+  return names.every(isName) ? names : new InvalidSetting('must be host names separated by commas, without ports')
 }
 
-function parseAdvertised(text: string): Address | Problem {
-  return parseAddress(text) ?? new Problem('must have the form HOST:PORT, as in broker.example:9092 or [::1]:9092')
+function parseAdvertised(text: string): Address | InvalidSetting {
+  return (
+    parseAddress(text) ?? new InvalidSetting('must have the form HOST:PORT, as in broker.example:9092 or [::1]:9092')
+  )
 }
 
-function parsePeerAdvertised(text: string): Address | Problem {
+function parsePeerAdvertised(text: string): Address | InvalidSetting {
   const address = parseAddress(text)
-  if (address === null) return new Problem('must have the form HOST:PORT, as in d.example:9093')
-  return isEveryAddress(address.host) ? new Problem('is no address that other nodes can connect to') : address
+  if (address === null) return new InvalidSetting('must have the form HOST:PORT, as in d.example:9093')
+  return isEveryAddress(address.host) ? new InvalidSetting('is no address that other nodes can connect to') : address
 }
 
-function parseSwitch(text: string): boolean | Problem {
+function parseSwitch(text: string): boolean | InvalidSetting {
   if (text === 'true' || text === '1') return true
-  return text === 'false' || text === '0' ? false : new Problem('must be true or false')
+  return text === 'false' || text === '0' ? false : new InvalidSetting('must be true or false')
 }
 
-function parseRestore(text: string): boolean | ClusterName | Problem {
+function parseRestore(text: string): boolean | ClusterName | InvalidSetting {
   const isOn = parseSwitch(text)
-  if (!(isOn instanceof Problem)) return isOn
-  return /^[\w-]{1,64}$/.test(text) ? text : new Problem('must be true, false or the id of a cluster')
+  if (!(isOn instanceof InvalidSetting)) return isOn
+  return /^[\w-]{1,64}$/.test(text) ? text : new InvalidSetting('must be true, false or the id of a cluster')
 }
 
-function oneOf<Word extends string>(words: readonly Word[]): (text: string) => Word | Problem {
-  return text => words.find(word => word === text) ?? new Problem(`must be one of ${words.join(', ')}`)
+function oneOf<Word extends string>(words: readonly Word[]): (text: string) => Word | InvalidSetting {
+  return text => words.find(word => word === text) ?? new InvalidSetting(`must be one of ${words.join(', ')}`)
 }

@@ -14,7 +14,7 @@ import type { Address } from '../../platform/sockets/address.ts'
 import type { WantedPort } from '../../platform/sockets/bind.ts'
 import { type ClusterSettings, ownAddress } from './cluster-settings.ts'
 import { shardVariable } from './environment.ts'
-import type { DoorPort, Settings } from './types.ts'
+import type { ListenerPort, Settings } from './types.ts'
 
 /** Limited because each shard is a member of the metadata's Raft group. */
 export const shardsMax = 16
@@ -35,23 +35,23 @@ export interface Machine {
 }
 
 /** A shard's machine and its zero-based index on that machine. */
-export interface ShardPlace extends Machine {
+export interface ShardAssignment extends Machine {
   readonly index: number
 }
 
 /** Returns null if this process is not a shard. */
-export function shardPlaceIn(environment: Readonly<Record<string, string | undefined>>): ShardPlace | null {
+export function shardPlaceIn(environment: Readonly<Record<string, string | undefined>>): ShardAssignment | null {
   const text = environment[shardVariable]
-  return text === undefined ? null : (JSON.parse(text) as ShardPlace)
+  return text === undefined ? null : (JSON.parse(text) as ShardAssignment)
 }
 
-export const environmentOfShard = (place: ShardPlace) => ({ [shardVariable]: JSON.stringify(place) })
+export const environmentOfShard = (place: ShardAssignment) => ({ [shardVariable]: JSON.stringify(place) })
 
 /** Derives the settings of the shard with this index. */
-export function settingsOfShard(settings: Settings, { index, ...machine }: ShardPlace): Settings {
+export function settingsOfShard(settings: Settings, { index, ...machine }: ShardAssignment): Settings {
   const raised = (port: number) => (port === 0 ? 0 : port + index * stride)
   const raisedAddress = (address: Address | null) => address && { ...address, port: raised(address.port) }
-  const raisedDoor = (door: DoorPort | null) => door && { ...door, port: raised(door.port) }
+  const raisedDoor = (door: ListenerPort | null) => door && { ...door, port: raised(door.port) }
   return {
     ...settings,
     dataDir: settings.disks?.[index] ?? dataDirOf(settings.dataDir, index),

@@ -1,6 +1,6 @@
 /** The defaults of `--stateless`, and the settings that cannot be combined with it. */
 import type { BrokerConfigs } from '../../config/configs.ts'
-import type { StorePlace } from '../../platform/store/place.ts'
+import type { StoreLocation } from '../../platform/store/place.ts'
 import type { GivenSetting } from './given-setting.ts'
 
 export const statelessDefaults: readonly GivenSetting[] = [
@@ -8,7 +8,7 @@ export const statelessDefaults: readonly GivenSetting[] = [
 ]
 
 interface Given {
-  readonly store: StorePlace | null
+  readonly store: StoreLocation | null
   readonly shards: number | undefined
   readonly journalDir?: string | undefined
 }

@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { Address } from '../../platform/sockets/address.ts'
-import type { StorePlace } from '../../platform/store/place.ts'
+import type { StoreLocation } from '../../platform/store/place.ts'
 import type { ClusterSettings } from './cluster-settings.ts'
 import type { FirstUser } from './first-user.ts'
 import type { KafkaListener } from './kafka-listeners.ts'
@@ -36,10 +36,10 @@ export interface Settings {
   /** Whether the node generates that certificate at startup. */
   readonly makesCertificate: boolean
   /** Null if the listener is disabled. */
-  readonly textPort: DoorPort | null
-  readonly httpPort: DoorPort | null
+  readonly textPort: ListenerPort | null
+  readonly httpPort: ListenerPort | null
   /** Undefined unless it is set. */
-  readonly metricsPort?: DoorPort | null
+  readonly metricsPort?: ListenerPort | null
   /** Host names that the HTTP listener accepts, besides loopback names, `host` and the advertised host. */
   readonly httpNames: readonly string[]
   /** Undefined means `local`. */
@@ -53,7 +53,7 @@ export interface Settings {
   readonly insecureListen: boolean
   readonly acceptDataLoss: boolean
   /** Null if no object store is configured. */
-  readonly store: StorePlace | null
+  readonly store: StoreLocation | null
   /** Whether to fill an empty data directory from the object store. A string selects the cluster. */
   readonly restore: boolean | ClusterName
   /** Whether this node takes over the cluster's object store, even if another instance seems to be running. */
@@ -84,7 +84,7 @@ export interface GivenNodeId {
 }
 
 /** The port of a listener other than Kafka's. */
-export interface DoorPort {
+export interface ListenerPort {
   /** 0 for a free one. */
   readonly port: number
   /** Whether the operator set this port explicitly. It is then an error if the port is in use. */

@@ -5,13 +5,13 @@
 import type { Rope } from '../../base/rope.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import type { SentAnswer, Service } from '../net/connection.ts'
-import type { AnswerSize } from '../net/connection-limits.ts'
+import type { SentResponse, Service } from '../net/connection.ts'
+import type { ResponseSize } from '../net/connection-limits.ts'
 
 interface Asked {
   readonly text: string
   readonly connection: ConnectionContext
-  readonly resolve: (answer: SentAnswer | null) => void
+  readonly resolve: (answer: SentResponse | null) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -27,15 +27,15 @@ export class FakeService implements Service {
   #wakers: (() => void)[] = []
 
   /** A request that begins with `large`, `medium` or `held` has such an answer. */
-  answerSize(frame: Rope): AnswerSize {
+  answerSize(frame: Rope): ResponseSize {
     const text = flattenRope(frame).toString()
     return (['large', 'medium', 'held'] as const).find(size => text.startsWith(size)) ?? 'small'
   }
 
-  answer(frame: Rope, connection: ConnectionContext): Promise<SentAnswer | null> {
+  answer(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
     const text = flattenRope(frame).toString()
     this.begun.push(text)
-    const { promise, resolve, reject } = Promise.withResolvers<SentAnswer | null>()
+    const { promise, resolve, reject } = Promise.withResolvers<SentResponse | null>()
     if (this.immediate !== null) {
       const answer = this.immediate(text)
       resolve(answer === null ? null : ropeOf(answer))

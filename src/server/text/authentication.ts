@@ -5,10 +5,10 @@
 import type { TextReply } from '../../broker/text/text-service.ts'
 import { AuthenticationFailed, type Authenticator } from '../../security/authentication.ts'
 import type { TextContent } from '../../wire/text.ts'
-import { asUser, type Caller, isStranger, type Visitor } from '../auth/caller.ts'
+import { asUser, type Caller, type ClientContext, mustAuthenticate } from '../auth/caller.ts'
 import type { WatchClient } from './connection.ts'
 
-export interface TextClientParts {
+export interface TextClientDeps {
   readonly authenticator: Authenticator
   /** Executes one command. The command has started by the time the call returns. */
   readonly run: (content: TextContent, caller: Caller, watch: WatchClient) => Promise<TextReply>
@@ -18,16 +18,16 @@ const needsLogin: TextReply = { text: 'ERR log in first: AUTH user password' }
 const loginOver: TextReply = { text: 'ERR the credentials are no longer valid' }
 
 export class TextClient {
-  readonly #parts: TextClientParts
-  #visitor: Visitor
+  readonly #parts: TextClientDeps
+  #visitor: ClientContext
 
-  constructor(visitor: Visitor, parts: TextClientParts) {
+  constructor(visitor: ClientContext, parts: TextClientDeps) {
     this.#visitor = visitor
     this.#parts = parts
   }
 
   get isGuest(): boolean {
-    return isStranger(this.#visitor, this.#parts.authenticator)
+    return mustAuthenticate(this.#visitor, this.#parts.authenticator)
   }
 
   /** Why the connection must be closed, or null if it may continue. */

@@ -4,8 +4,8 @@ import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { TextReply } from '../../broker/text/text-service.ts'
 import { monotonicMs } from '../../platform/real-time.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
-import { CommandTurns } from '../net/command-order.ts'
-import type { SentAnswer, Service } from '../net/connection.ts'
+import { CommandOrder } from '../net/command-order.ts'
+import type { SentResponse, Service } from '../net/connection.ts'
 
 /** Calls `onGone` if the client disconnects while a command waits. Returns the function that ends the watch. */
 export type WatchClient = (onGone: () => void) => () => void
@@ -26,9 +26,9 @@ export interface ServedClient {
 }
 
 export function textService(clientOf: (connection: ConnectionContext) => ServedClient): Service<TextFrame> {
-  const known = new WeakMap<ConnectionContext, { readonly client: ServedClient; readonly turns: CommandTurns }>()
+  const known = new WeakMap<ConnectionContext, { readonly client: ServedClient; readonly turns: CommandOrder }>()
   const visitOf = (connection: ConnectionContext) => {
-    const visit = known.get(connection) ?? { client: clientOf(connection), turns: new CommandTurns() }
+    const visit = known.get(connection) ?? { client: clientOf(connection), turns: new CommandOrder() }
     known.set(connection, visit)
     return visit
   }
@@ -60,7 +60,7 @@ function watch({ signal }: ConnectionContext, onGone: () => void): () => void {
 }
 
 /** The length and the text go out in one buffer, because some clients take their first read for the whole reply. */
-function answerOf(mode: TextMode, { text, line, settled }: TextReply): SentAnswer {
+function answerOf(mode: TextMode, { text, line, settled }: TextReply): SentResponse {
   const bytes = encodeTextReply(mode, mode === 'lines' ? (line ?? text) : text)
   const answer = { chunks: [bytes], length: bytes.length }
   return settled === undefined ? answer : { ...answer, settled }

@@ -5,24 +5,24 @@
 import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { isChange, isQueueCommand, parseCommand, type TextCommand } from '../../broker/text/commands.ts'
-import { TextDoor, type TextReply } from '../../broker/text/text-service.ts'
+import { type TextReply, TextService } from '../../broker/text/text-service.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { Authenticator } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
-import { type Caller, type Visitor, visitorFrom } from '../auth/caller.ts'
+import { type Caller, type ClientContext, clientContextFrom } from '../auth/caller.ts'
 import { CallerGateways } from '../auth/caller-gateways.ts'
 import type { WebSocketRoute } from '../http/web-sockets.ts'
 import type { CommandRefusals } from '../http/write-guard.ts'
-import type { LoginLog } from '../logging/authentication-log.ts'
+import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
 import { Listener } from '../net/listener.ts'
-import { Waits } from '../net/waits.ts'
+import { LongPolls } from '../net/waits.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
-import { TlsDoor } from '../tls/handshake.ts'
+import { TlsHandshaker } from '../tls/handshake.ts'
 import { TextClient } from './authentication.ts'
 import { textService, type WatchClient } from './connection.ts'
 import { messageBytesLimit, TextWebSockets } from './web-sockets.ts'
@@ -47,7 +47,7 @@ export interface TextServerOptions {
   readonly arrivalsPerSecondMax: number
   readonly clock: Clock
   readonly log: Logger
-  readonly loginLog: LoginLog
+  readonly loginLog: AuthenticationLog
   /** Reports a command failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
@@ -56,9 +56,9 @@ export class TextServer {
   readonly #options: TextServerOptions
   readonly #sockets: TextWebSockets
   #listener: Listener<TextFrame> | null = null
-  #door: { readonly broker: Broker; readonly text: TextDoor } | null = null
+  #door: { readonly broker: Broker; readonly text: TextService } | null = null
   readonly #gateways = new CallerGateways()
-  readonly #waits = new Waits()
+  readonly #waits = new LongPolls()
 
   private constructor(options: TextServerOptions) {
     this.#options = options
@@ -70,10 +70,10 @@ export class TextServer {
   static async open(options: TextServerOptions): Promise<TextServer> {
     const server = new TextServer(options)
     const { tls, limits, log, clock } = options
-    const clientOf = (connection: ConnectionContext) => server.#clientOf(visitorFrom(connection, tls !== null))
+    const clientOf = (connection: ConnectionContext) => server.#clientOf(clientContextFrom(connection, tls !== null))
     server.#listener = await Listener.open({
       ...options,
-      tls: tls === null ? null : new TlsDoor(tls, new RateLimitedLog(log, clock)),
+      tls: tls === null ? null : new TlsHandshaker(tls, new RateLimitedLog(log, clock)),
       name: 'text',
       portOption: 'text-port',
       advertise: null,
@@ -128,7 +128,7 @@ export class TextServer {
   }
 
   /** `refusals` is set for a WebSocket client of the HTTP port. */
-  #clientOf(visitor: Visitor, refusals?: CommandRefusals): TextClient {
+  #clientOf(visitor: ClientContext, refusals?: CommandRefusals): TextClient {
     const { authenticator, pass = work => work() } = this.#options
     const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
       if (!('text' in content)) return { text: content.fault }
@@ -158,7 +158,7 @@ export class TextServer {
     // The old service belongs to the previous broker, which is closed by now.
     void this.#door?.text.close()
     const { host, clock } = this.#options
-    const text = new TextDoor({
+    const text = new TextService({
       door: broker.ownDoor(anonymous),
       clock,
       nodeId: engine.nodeId,

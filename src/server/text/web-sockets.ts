@@ -9,10 +9,10 @@ import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type TextContent, textFaults } from '../../wire/text.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
-import { CommandTurns } from '../net/command-order.ts'
+import { CommandOrder } from '../net/command-order.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
-import { Sweeper } from '../net/sweeper.ts'
-import { type Guest, Guests } from '../net/unauthenticated.ts'
+import { ConnectionSweeper } from '../net/sweeper.ts'
+import { type UnauthenticatedConnection, UnauthenticatedConnections } from '../net/unauthenticated.ts'
 import { isPut, type ServedClient } from './connection.ts'
 
 /** The maximum message size. A message stays in memory, in several copies, until it has its reply. */
@@ -40,13 +40,13 @@ export interface WebSocketsOptions {
 export class TextWebSockets {
   readonly #options: WebSocketsOptions
   readonly #open = new Set<TextWebSocket>()
-  readonly #guests = new Guests(guestsMax)
-  readonly #sweeper: Sweeper
+  readonly #guests = new UnauthenticatedConnections(guestsMax)
+  readonly #sweeper: ConnectionSweeper
   #isClosing = false
 
   constructor(options: WebSocketsOptions) {
     this.#options = options
-    this.#sweeper = new Sweeper(options.clock, () => {
+    this.#sweeper = new ConnectionSweeper(options.clock, () => {
       for (const socket of this.#open) socket.sweep()
       return this.#open.size > 0
     })
@@ -81,7 +81,7 @@ export class TextWebSockets {
     this.#sweeper.start()
   }
 
-  #admit(guest: Guest, address: string): void {
+  #admit(guest: UnauthenticatedConnection, address: string): void {
     const { clock, log } = this.#options
     const crowded = this.#guests.enter(guest, address, clock.monotonicMs())
     const why = 'closed a WebSocket: too many are unauthenticated, most of them from this address'
@@ -105,7 +105,7 @@ class TextWebSocket {
   readonly #socket: WebSocket
   readonly #client: ServedClient
   readonly #options: WebSocketsOptions
-  readonly #turns = new CommandTurns()
+  readonly #turns = new CommandOrder()
   #inFlight = 0
   #inFlightBytes = 0
   #isPaused = false

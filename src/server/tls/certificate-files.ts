@@ -15,7 +15,7 @@ const dayMs = 24 * 60 * 60 * 1000
 /** Certificates are backdated by this much, to allow for clock skew. */
 const earlierMs = 60 * 60 * 1000
 
-export function lasting(days: number): { readonly fromMs: number; readonly toMs: number } {
+export function validityFor(days: number): { readonly fromMs: number; readonly toMs: number } {
   const nowMs = nodeClock.nowMs()
   return { fromMs: nowMs - earlierMs, toMs: nowMs + days * dayMs }
 }
@@ -61,7 +61,7 @@ export async function lacksKey(dir: string): Promise<boolean> {
 
 export async function makeAuthority(dir: string): Promise<Authority> {
   const name = `tidelog ${new Date(nodeClock.nowMs()).toISOString().slice(0, 10)}`
-  const issued = issueAuthority({ name, ...lasting(authorityDays) })
+  const issued = issueAuthority({ name, ...validityFor(authorityDays) })
   await writeIssued(dir, authorityName, issued)
   return { name, key: createPrivateKey(issued.key) }
 }

@@ -14,7 +14,7 @@ export interface Issued {
   readonly key: string
 }
 
-export interface CertificateWish {
+export interface CertificateSpec {
   /** The subject's common name. */
   readonly name: string
   /** The host names and addresses at which clients reach the node. Empty for a client certificate. */
@@ -31,7 +31,7 @@ export interface Authority {
 }
 
 /** Creates a CA with a self-signed certificate. */
-export function issueAuthority(wish: CertificateWish): Issued {
+export function issueAuthority(wish: CertificateSpec): Issued {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   return issued(wish, privateKey, { name: wish.name, key: privateKey }, [
     extension(oids.basicConstraints, sequence(yes), true),
@@ -44,7 +44,7 @@ export function issueAuthority(wish: CertificateWish): Issued {
  * Issues a certificate. A node's is valid for both server and client authentication, because nodes connect to each
  * other.
  */
-export function issue(wish: CertificateWish, authority: Authority): Issued {
+export function issue(wish: CertificateSpec, authority: Authority): Issued {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const { hosts = [] } = wish
   const purposes = hosts.length === 0 ? [oids.clientAuth] : [oids.serverAuth, oids.clientAuth]
@@ -71,7 +71,7 @@ const oids = {
 } as const
 
 function issued(
-  { name, fromMs, toMs }: CertificateWish,
+  { name, fromMs, toMs }: CertificateSpec,
   privateKey: KeyObject,
   authority: Authority,
   extensions: readonly Buffer[],

@@ -17,7 +17,7 @@ import { peersFirst } from './peers-first.ts'
 export const handshakeMsMax = 5_000
 const peerHandshakeMsMax = 20_000
 
-export interface Entered {
+export interface TlsConnection {
   readonly socket: TLSSocket
   /** Null if no certificate identifies the client. */
   readonly identity: Identity | null
@@ -29,14 +29,14 @@ export interface Entered {
  */
 export type TlsAudience = 'clients' | 'SASL clients' | 'peers'
 
-export class TlsDoor {
+export class TlsHandshaker {
   readonly #credentials: TlsCredentials
   readonly #clientAuth: ClientAuth
   readonly #log: RateLimitedLog
   readonly #server: Server
   readonly #audience: TlsAudience
   /** The callbacks of handshakes in progress, by client address and port. */
-  readonly #greeting = new Map<string, (entered: Entered | null) => void>()
+  readonly #greeting = new Map<string, (entered: TlsConnection | null) => void>()
 
   constructor(
     credentials: TlsCredentials,
@@ -63,7 +63,7 @@ export class TlsDoor {
   }
 
   /** `done` is called once. It gets null if the handshake failed, in which case the connection is closed. */
-  enter(accepted: Socket, done: (entered: Entered | null) => void): void {
+  enter(accepted: Socket, done: (entered: TlsConnection | null) => void): void {
     const client = clientOf(accepted)
     this.#greeting.set(client, done)
     accepted.once('close', () => this.#settle(client, null))
@@ -91,7 +91,7 @@ export class TlsDoor {
     }
   }
 
-  #settle(client: string, entered: Entered | null): void {
+  #settle(client: string, entered: TlsConnection | null): void {
     const done = this.#greeting.get(client)
     this.#greeting.delete(client)
     if (done !== undefined) done(entered)

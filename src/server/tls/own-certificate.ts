@@ -11,7 +11,7 @@ import { syncFolder } from '../../platform/disk/folder-sync.ts'
 import { plainHost } from '../../platform/sockets/address.ts'
 import { ownFiles } from '../settings/tls-settings.ts'
 import { issue } from './certificate.ts'
-import { lacksKey, lasting, makeAuthority, readAuthority, writeIssued } from './certificate-files.ts'
+import { lacksKey, makeAuthority, readAuthority, validityFor, writeIssued } from './certificate-files.ts'
 
 const days = 800
 
@@ -36,7 +36,7 @@ export async function makeOwnCertificate(dataDir: string, names: readonly string
     // Skip link-local addresses, which other machines cannot use.
     ...addresses.map(({ address }) => address).filter(address => !address.startsWith('fe80')),
   ])
-  const issued = issue({ name: hostname(), hosts: [...hosts], ...lasting(days) }, authority)
+  const issued = issue({ name: hostname(), hosts: [...hosts], ...validityFor(days) }, authority)
   await writeIssued(folder, 'node', issued)
 }
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { PeersFirst } from './peers-first.ts'
+import { PeerHandshakePriority } from './peers-first.ts'
 
 /** An event loop that works for `share` of its time. */
 function loopOf(share: number) {
   const clock = new ManualClock()
-  const first = new PeersFirst(clock, () => share * clock.monotonicMs())
+  const first = new PeerHandshakePriority(clock, () => share * clock.monotonicMs())
   const begun: number[] = []
   clock.advance(1000)
   const arrive = (count: number) => Array.from({ length: count }, (_, i) => first.client(() => begun.push(i)))
@@ -43,7 +43,7 @@ test('where a handshake holds the event loop for long, the next client waits for
   const clock = new ManualClock()
   let heldMs = 0
   const monotonicMs = () => clock.monotonicMs() + heldMs
-  const first = new PeersFirst(
+  const first = new PeerHandshakePriority(
     { nowMs: monotonicMs, monotonicMs, setTimer: (ms, task) => clock.setTimer(ms, task) },
     monotonicMs,
   )

@@ -18,7 +18,7 @@ const busyShare = 0.8
 /** Throttling continues for this long after a peer handshake, because two nodes need several in sequence. */
 const lingerMs = 500
 
-export class PeersFirst {
+export class PeerHandshakePriority {
   readonly #clock: Clock
   readonly #workedMs: () => number
   /** Queued client handshakes. The listeners' connection limits bound their number. */
@@ -104,4 +104,4 @@ export class PeersFirst {
 }
 
 /** One instance for the process, because there is one event loop. */
-export const peersFirst = new PeersFirst(nodeClock, loopActiveMs)
+export const peersFirst = new PeerHandshakePriority(nodeClock, loopActiveMs)

@@ -1,21 +1,21 @@
 /**
- * Tiered storage for a simulated cluster. `SimArchive` is an object store that never fails. (A faulty one is simulated
+ * Tiered storage for a simulated cluster. `SimTieredStore` is an object store that never fails. (A faulty one is simulated
  * with a single node, in ../object-store.ts.)
  *
- * `Archivist` does the brokers' tiering work. It uploads from complete replicas, merges uploaded objects, deletes local
+ * `SimTiering` does the brokers' tiering work. It uploads from complete replicas, merges uploaded objects, deletes local
  * replicas, forgets uploads that nodes still have, and deletes condemned objects. Occasionally it proposes a command
  * that must be refused, as a broker with stale metadata would.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
-import { type ArchivedRange, archivedEnd, isArchived, isReleased, type Segment } from '../../chain/segment.ts'
+import { archivedEnd, isArchived, isReleased, type Segment, type UploadedRange } from '../../chain/segment.ts'
 import { objectOf } from '../../cluster/archived-segments.ts'
 import { type Command, newestFeatureLevel } from '../../cluster/commands.ts'
 import type { ReadRecord, Serial } from './client-door.ts'
 import type { Cluster } from './cluster.ts'
 import type { SimNode } from './node.ts'
 
-export class SimArchive {
+export class SimTieredStore {
   /** Keyed by the object's name in the segment's metadata record. */
   readonly #objects = new Map<string, readonly Serial[]>()
 
@@ -46,7 +46,7 @@ export class SimArchive {
   }
 }
 
-export class Archivist {
+export class SimTiering {
   readonly #cluster: Cluster
   readonly #prng: Prng
   readonly #pauseMs: number
@@ -175,14 +175,14 @@ export class Archivist {
     this.#propose(node, 'deletions', { do: 'forgetObjects', keys: gone })
   }
 
-  #put(node: SimNode, base: Offset, end: Offset, serials: readonly Serial[]): ArchivedRange {
+  #put(node: SimNode, base: Offset, end: Offset, serials: readonly Serial[]): UploadedRange {
     const object = `p${node.host.nodeId}-${node.incarnation}-${this.#objects++}`
     this.#cluster.archive.put(object, serials)
     this.#cluster.note(`uploads ${objectOf(this.#cluster.partitionId(0), { object, base })}`)
     return { object, position: 64, length: serials.length, base, end, crc: 0, etag: '' }
   }
 
-  #propose(node: SimNode, what: keyof Archivist['reached'], command: Command): void {
+  #propose(node: SimNode, what: keyof SimTiering['reached'], command: Command): void {
     if (node.isGone) return
     node.propose(command, outcome => {
       if (outcome?.ok === true) this.reached[what] += 1

@@ -18,7 +18,7 @@ export interface ProduceRequest {
   readonly serials: readonly Serial[]
 }
 
-export type ProduceAnswer =
+export type SimProduceResponse =
   /** `leaderEpoch` is null if a client cannot know it. */
   | { readonly ok: true; readonly base: number; readonly leaderEpoch: number | null }
   /** With `isDefinite`, the broker guarantees that this request has not written the records and never will. */
@@ -30,7 +30,7 @@ export interface ReadRecord {
   readonly leaderEpoch: number
 }
 
-export type ReadAnswer =
+export type SimReadResponse =
   | {
       readonly ok: true
       readonly records: readonly ReadRecord[]
@@ -42,7 +42,7 @@ export type ReadAnswer =
     }
   | { readonly ok: false; readonly error: string }
 
-export interface ClientDoor {
+export interface ClientGateway {
   readonly nowMs: number
   readonly prng: Prng
   readonly partitions: number
@@ -54,9 +54,15 @@ export interface ClientDoor {
    */
   findWriter(node: number, partition: number, onAnswer: (writer: number | null) => void): void
   /** `onAnswer` is called at most once, and never with acks=0. */
-  produce(node: number, request: ProduceRequest, onAnswer: (answer: ProduceAnswer) => void): void
+  produce(node: number, request: ProduceRequest, onAnswer: (answer: SimProduceResponse) => void): void
   /** Reads up to `recordsMax` records at any node, starting at offset `from`. */
-  read(node: number, partition: number, from: number, recordsMax: number, onAnswer: (answer: ReadAnswer) => void): void
+  read(
+    node: number,
+    partition: number,
+    from: number,
+    recordsMax: number,
+    onAnswer: (answer: SimReadResponse) => void,
+  ): void
   /** Advances the log start offset, as retention or DeleteRecords do. */
   advanceStart(partition: number, offset: number, onAnswer: (isDone: boolean) => void): void
 }

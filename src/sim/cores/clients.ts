@@ -1,9 +1,9 @@
 /**
- * All clients of a simulation run: producers, readers and a trimmer. They are drawn from the `ClientDoor`'s random
+ * All clients of a simulation run: producers, readers and a trimmer. They are drawn from the `ClientGateway`'s random
  * generator, so a seed determines the workload. They run through all faults until `stop`, and `readEverything` is the
  * final step.
  */
-import type { ClientDoor } from './client-door.ts'
+import type { ClientGateway } from './client-door.ts'
 import { drain } from './drain.ts'
 import type { History } from './history.ts'
 import { drawStyle, Producer, type ProducerStyle, steadyStyle } from './producer.ts'
@@ -58,7 +58,7 @@ export interface Clients {
   readEverything(onDone: () => void): void
 }
 
-export function startClients(door: ClientDoor, history: History, options: ClientOptions = defaultClients): Clients {
+export function startClients(door: ClientGateway, history: History, options: ClientOptions = defaultClients): Clients {
   const workload = new Workload(door, history)
   for (let partition = 0; partition < door.partitions; partition++) startSteady(workload, partition, options)
   startOthers(workload, options)

@@ -11,8 +11,8 @@ import type { NewBatch, ProduceResult } from '../../chain/events.ts'
 import { type Partition, type PartitionId, partitionKey, type Segment } from '../../chain/segment.ts'
 import { newestFeatureLevel } from '../../cluster/commands.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
-import { SimArchive } from './archive.ts'
-import type { ClientDoor, ProduceAnswer, ProduceRequest, ReadAnswer, ReadRecord } from './client-door.ts'
+import { SimTieredStore } from './archive.ts'
+import type { ClientGateway, ProduceRequest, ReadRecord, SimProduceResponse, SimReadResponse } from './client-door.ts'
 import { calmDisk, type DiskSettings } from './disk.ts'
 import { Host } from './host.ts'
 import { lendMessage, messageKept } from './lent-batches.ts'
@@ -33,7 +33,7 @@ export interface ClusterOptions {
 interface Waiting {
   readonly node: SimNode
   readonly request: ProduceRequest
-  readonly onAnswer: (answer: ProduceAnswer) => void
+  readonly onAnswer: (answer: SimProduceResponse) => void
 }
 
 /** The content of a simulated batch: just enough for clients to read it back. */
@@ -55,8 +55,8 @@ export class Cluster {
   readonly witness: Witness
   readonly tuning: ClusterTuning
   readonly topicId: TopicId
-  readonly archive = new SimArchive()
-  readonly door: ClientDoor
+  readonly archive = new SimTieredStore()
+  readonly door: ClientGateway
   /** Nodes that clients cannot reach. */
   readonly hiddenFromClients = new Set<number>()
   readonly counts = {
@@ -461,7 +461,7 @@ export class Cluster {
 
   // ── clients
 
-  #makeDoor(): ClientDoor {
+  #makeDoor(): ClientGateway {
     const cluster = this
     return {
       get nowMs() {
@@ -506,7 +506,7 @@ export class Cluster {
     return last?.state === 'open' ? last.writer : null
   }
 
-  #produce(nodeId: number, request: ProduceRequest, onAnswer: (answer: ProduceAnswer) => void): void {
+  #produce(nodeId: number, request: ProduceRequest, onAnswer: (answer: SimProduceResponse) => void): void {
     this.#reach(nodeId, node => {
       this.counts.produced += 1
       const token = ++this.#token
@@ -535,7 +535,7 @@ export class Cluster {
     this.#reply(node.host.nodeId, result, onAnswer)
   }
 
-  #read(node: SimNode, index: number, from: number, recordsMax: number): ReadAnswer {
+  #read(node: SimNode, index: number, from: number, recordsMax: number): SimReadResponse {
     this.counts.read += 1
     if (node.chain === null) return { ok: false, error: 'NOT_LEADER_OR_FOLLOWER' }
     const id = this.partitionId(index)

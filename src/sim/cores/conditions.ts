@@ -1,7 +1,7 @@
 /** The conditions under which a cluster of cores is simulated. */
 import type { ClientOptions } from './clients.ts'
 import type { DiskSettings } from './disk.ts'
-import type { Troubles } from './nemesis.ts'
+import type { FaultIntervals } from './nemesis.ts'
 import type { NetworkSettings } from './network.ts'
 import type { ClusterTuning } from './tuning.ts'
 
@@ -10,7 +10,7 @@ export interface Conditions {
   readonly tuning: ClusterTuning
   readonly network: NetworkSettings
   readonly disk: DiskSettings
-  readonly troubles: Troubles
+  readonly troubles: FaultIntervals
   readonly clients: ClientOptions
   /** How long faults last. */
   readonly troubledMs: number

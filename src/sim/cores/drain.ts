@@ -3,7 +3,7 @@
  * from the log start offset to that node's high watermark. Offsets that a node still does not serve after retries are
  * skipped and recorded as unreadable.
  */
-import type { ReadAnswer } from './client-door.ts'
+import type { SimReadResponse } from './client-door.ts'
 import type { Workload } from './workload.ts'
 
 const recordsMax = 200
@@ -65,7 +65,7 @@ class Drain {
     })
   }
 
-  #answered(answer: ReadAnswer): void {
+  #answered(answer: SimReadResponse): void {
     if (!answer.ok || !this.#take(answer)) this.#failed(true)
     else {
       this.#failures = 0
@@ -74,7 +74,7 @@ class Drain {
   }
 
   /** Processes a response. Returns false if it made no progress. */
-  #take(answer: Extract<ReadAnswer, { ok: true }>): boolean {
+  #take(answer: Extract<SimReadResponse, { ok: true }>): boolean {
     this.#highWatermark = answer.highWatermark
     this.#leaderEpoch = answer.leaderEpoch
     if (this.#logStart === null) {

@@ -10,7 +10,7 @@ import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 import type { Conditions } from './conditions.ts'
 import type { DiskSettings } from './disk.ts'
-import type { Trouble, Troubles } from './nemesis.ts'
+import type { FaultIntervals, FaultKind } from './nemesis.ts'
 import type { NetworkSettings } from './network.ts'
 import type { ClusterTuning } from './tuning.ts'
 
@@ -110,7 +110,7 @@ function drawDisk(prng: Prng, severity: number): DiskSettings {
   return { syncMinMs: 0.1 + prng.float() * severity, syncMeanMs: 0.2 + prng.float() * 20 * severity, failure: 0 }
 }
 
-const gapsMs: Readonly<Record<Exclude<Trouble, 'reassignment'>, readonly [number, number]>> = {
+const gapsMs: Readonly<Record<Exclude<FaultKind, 'reassignment'>, readonly [number, number]>> = {
   crash: [1500, 10_000],
   restart: [3000, 15_000],
   'power loss': [10_000, 60_000],
@@ -130,10 +130,10 @@ const gapsMs: Readonly<Record<Exclude<Trouble, 'reassignment'>, readonly [number
 }
 
 /** Enables only a few kinds of faults. With all of them at once, the cluster would make no progress. */
-function drawTroubles(prng: Prng): Troubles {
-  const drawn: Partial<Record<Trouble, number>> = {}
+function drawTroubles(prng: Prng): FaultIntervals {
+  const drawn: Partial<Record<FaultKind, number>> = {}
   for (const [trouble, [least, most]] of Object.entries(gapsMs)) {
-    if (prng.chance(0.4)) drawn[trouble as Trouble] = prng.between(least, most)
+    if (prng.chance(0.4)) drawn[trouble as FaultKind] = prng.between(least, most)
   }
   return drawn
 }

@@ -3,7 +3,7 @@
  * nothing else. A response refers to its request by number, because the valid responses depend on what was known when
  * the request was made. A request without a response needs no further event, since its outcome is unknown.
  */
-import type { ProduceRequest, ReadAnswer } from './client-door.ts'
+import type { ProduceRequest, SimReadResponse } from './client-door.ts'
 
 /** Records that may legitimately be lost, because more of their replicas were destroyed than the topic tolerates. */
 export interface Destroyed {
@@ -58,7 +58,7 @@ export type HistoryEvent =
       /** True for a request of the final read. */
       readonly isFinal: boolean
     }
-  | { readonly type: 'read'; readonly atMs: number; readonly request: number; readonly answer: ReadAnswer }
+  | { readonly type: 'read'; readonly atMs: number; readonly request: number; readonly answer: SimReadResponse }
   /** A trim was requested. From now on, records below `offset` may be deleted. */
   | { readonly type: 'trim'; readonly atMs: number; readonly partition: number; readonly offset: number }
   /** A trim was confirmed. */

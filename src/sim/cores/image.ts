@@ -5,7 +5,7 @@
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { producersBehind } from '../../chain/copies.ts'
+import { producersAfter } from '../../chain/copies.ts'
 import type { ChainRecord, RestoredSegment } from '../../chain/events.ts'
 import type { Batch } from '../../chain/messages.ts'
 import type { PartitionId } from '../../chain/segment.ts'
@@ -147,7 +147,7 @@ export class DiskImage {
     const image = this.segments.get(segment)
     if (image === undefined) return null
     const batches = image.batches.filter(batch => batch.end <= end)
-    return producersBehind(image.producersAtBase, batches, nowMs)
+    return producersAfter(image.producersAtBase, batches, nowMs)
   }
 
   restored(standing: RestoredSegment['standing']): RestoredSegment[] {
@@ -164,7 +164,7 @@ export class DiskImage {
       bytes: image.summary(image.end)?.bytes ?? 0,
       // Omit the producer state for half of the segments, to test the path on which the core has to request it from the
       // log.
-      producers: image.id % 2 === 0 ? null : producersBehind(image.producersAtBase, image.batches, 0),
+      producers: image.id % 2 === 0 ? null : producersAfter(image.producersAtBase, image.batches, 0),
     }))
   }
 

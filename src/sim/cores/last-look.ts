@@ -6,7 +6,7 @@ import type { AnomalyKind } from './anomalies.ts'
 import type { ProduceRequest } from './client-door.ts'
 import { type BatchFacts, isWithin, type LogOracle } from './log-oracle.ts'
 
-export interface Promised {
+export interface Guarantees {
   /** How many nodes must serve each offset at the end. */
   readonly copiesMin: number
   /**
@@ -24,7 +24,12 @@ export interface Promised {
 type Report = (kind: AnomalyKind, text: string) => void
 const sequenceCount = 2 ** 31
 
-export function lookLast(log: LogOracle, batches: readonly BatchFacts[], promised: Promised, report: Report): void {
+export function runFinalChecks(
+  log: LogOracle,
+  batches: readonly BatchFacts[],
+  promised: Guarantees,
+  report: Report,
+): void {
   const say: Report = (kind, text) => report(kind, `p${log.partition}: ${text}`)
   const start = Math.max(0, ...log.drains.map(drained => drained.logStart))
   const end = Math.max(0, ...log.drains.map(drained => drained.highWatermark))

@@ -3,7 +3,7 @@
  * offset, or acknowledged there with acks=all, no other record may ever appear at that offset.
  */
 import type { AnomalyKind } from './anomalies.ts'
-import type { ProduceRequest, ReadAnswer, ReadRecord } from './client-door.ts'
+import type { ProduceRequest, ReadRecord, SimReadResponse } from './client-door.ts'
 import type { Destroyed, HistoryEvent } from './history.ts'
 
 /** What is known about a batch, over all its send attempts. */
@@ -38,7 +38,7 @@ export interface WeakClaim {
 }
 
 /** What was known when a read was requested. Its response must not be older than that. */
-export interface Asked {
+export interface ReadBaseline {
   readonly log: LogOracle
   readonly node: number
   readonly from: number
@@ -53,7 +53,7 @@ export interface Asked {
 }
 
 /** The observations of one leader epoch. */
-interface Reign {
+interface EpochObservations {
   readonly leaderEpoch: number
   readonly seenAtMs: number
   writer: number | null
@@ -86,7 +86,7 @@ export class LogOracle {
   trimmed = 0
   #mayStartAt = 0
   /** Sorted by leader epoch, oldest first. */
-  readonly #reigns: Reign[] = []
+  readonly #reigns: EpochObservations[] = []
   readonly #highWatermarks = new Map<number, number>()
   readonly #logStarts = new Map<number, number>()
   readonly #batchOf: (serial: number) => BatchFacts | undefined
@@ -131,7 +131,7 @@ export class LogOracle {
   #checkLease(leaderEpoch: number, node: number, sentAtMs: number): void {
     if (this.#leaseMs === null) return
     for (let i = this.#reigns.length - 1; i >= 0; i--) {
-      const later = this.#reigns[i] as Reign
+      const later = this.#reigns[i] as EpochObservations
       if (later.leaderEpoch <= leaderEpoch) return
       if (later.seenAtMs + this.#leaseMs >= sentAtMs) continue
       const what = `what it was sent at ${sentAtMs.toFixed(0)}; epoch ${later.leaderEpoch} was seen at ${later.seenAtMs.toFixed(0)}`
@@ -162,7 +162,7 @@ export class LogOracle {
 
   // ── reads
 
-  asked({ node, from, recordsMax, isFinal }: Extract<HistoryEvent, { type: 'asked' }>, starts: number): Asked {
+  asked({ node, from, recordsMax, isFinal }: Extract<HistoryEvent, { type: 'asked' }>, starts: number): ReadBaseline {
     return {
       log: this,
       node,
@@ -178,7 +178,7 @@ export class LogOracle {
     }
   }
 
-  read(asked: Asked, answer: ReadMarks, starts: number, nowMs: number): void {
+  read(asked: ReadBaseline, answer: ReadMarks, starts: number, nowMs: number): void {
     this.#checkRange(asked, answer)
     // Compare with the state at request time only if the node has not restarted, and no records were destroyed, since
     // then.
@@ -196,7 +196,7 @@ export class LogOracle {
     if (isWriter) this.#reigned(leaderEpoch, node, highWatermark, highWatermark, nowMs)
   }
 
-  #checkRange({ node, from, recordsMax, isFinal }: Asked, { records, highWatermark }: ReadMarks): void {
+  #checkRange({ node, from, recordsMax, isFinal }: ReadBaseline, { records, highWatermark }: ReadMarks): void {
     let next = from
     for (const record of records) {
       if (record.offset !== next) {
@@ -223,7 +223,7 @@ export class LogOracle {
     }
   }
 
-  #checkMarks(asked: Asked, answer: ReadMarks, isSameRun: boolean): void {
+  #checkMarks(asked: ReadBaseline, answer: ReadMarks, isSameRun: boolean): void {
     const { node } = asked
     if (isSameRun && answer.highWatermark < asked.highWatermark) {
       const what = `node ${node} went back from ${asked.highWatermark} to ${answer.highWatermark}`
@@ -261,7 +261,7 @@ export class LogOracle {
     // Scan from the newest epoch. Usually the observation is from that epoch and has only risen, so the loop ends at
     // once.
     for (let i = this.#reigns.length - 1; i >= 0; i--) {
-      const other = this.#reigns[i] as Reign
+      const other = this.#reigns[i] as EpochObservations
       if (other.leaderEpoch > leaderEpoch) {
         if (isHigher) this.#checkReigns(reign, other)
       } else if (!isLower) break
@@ -269,7 +269,7 @@ export class LogOracle {
     }
   }
 
-  #checkReigns(earlier: Reign, later: Reign): void {
+  #checkReigns(earlier: EpochObservations, later: EpochObservations): void {
     if (earlier.highest <= later.lowest) return
     this.#report(
       'watermark regress',
@@ -277,12 +277,18 @@ export class LogOracle {
     )
   }
 
-  #reignOf(leaderEpoch: number, seenAtMs: number): Reign {
+  #reignOf(leaderEpoch: number, seenAtMs: number): EpochObservations {
     let at = this.#reigns.length
-    while (at > 0 && (this.#reigns[at - 1] as Reign).leaderEpoch > leaderEpoch) at -= 1
+    while (at > 0 && (this.#reigns[at - 1] as EpochObservations).leaderEpoch > leaderEpoch) at -= 1
     const found = this.#reigns[at - 1]
     if (found?.leaderEpoch === leaderEpoch) return found
-    const reign: Reign = { leaderEpoch, seenAtMs, writer: null, lowest: Number.POSITIVE_INFINITY, highest: 0 }
+    const reign: EpochObservations = {
+      leaderEpoch,
+      seenAtMs,
+      writer: null,
+      lowest: Number.POSITIVE_INFINITY,
+      highest: 0,
+    }
     this.#reigns.splice(at, 0, reign)
     return reign
   }
@@ -404,7 +410,7 @@ export class LogOracle {
   }
 }
 
-type ReadMarks = Extract<ReadAnswer, { ok: true }>
+type ReadMarks = Extract<SimReadResponse, { ok: true }>
 
 export function isWithin(range: { readonly from: number; readonly to: number }, offset: number): boolean {
   return offset >= range.from && offset < range.to

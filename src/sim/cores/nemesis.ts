@@ -8,13 +8,13 @@ import type { NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { Segment } from '../../chain/segment.ts'
 import { isSeated } from '../../cluster/control/voters.ts'
-import type { Seat } from '../../raft/membership.ts'
+import type { MemberWithRole } from '../../raft/membership.ts'
 import type { Cluster } from './cluster.ts'
 import { calmDisk } from './disk.ts'
 import { calmNetwork } from './network.ts'
 import type { SimNode } from './node.ts'
 
-export type Trouble =
+export type FaultKind =
   | 'crash'
   | 'restart'
   | 'power loss'
@@ -34,23 +34,23 @@ export type Trouble =
   | 'reassignment'
 
 /** Mean interval between two faults of each kind, in milliseconds. A kind that is not listed does not occur. */
-export type Troubles = Readonly<Partial<Record<Trouble, number>>>
+export type FaultIntervals = Readonly<Partial<Record<FaultKind, number>>>
 
 export class Nemesis {
-  readonly happened = new Map<Trouble, number>()
+  readonly happened = new Map<FaultKind, number>()
   readonly #cluster: Cluster
   readonly #prng: Prng
-  readonly #troubles: Troubles
+  readonly #troubles: FaultIntervals
   #isOver = false
 
-  constructor(cluster: Cluster, troubles: Troubles) {
+  constructor(cluster: Cluster, troubles: FaultIntervals) {
     this.#cluster = cluster
     this.#prng = cluster.prng.fork()
     this.#troubles = troubles
   }
 
   start(): void {
-    for (const [trouble, gapMs] of Object.entries(this.#troubles)) this.#later(trouble as Trouble, gapMs)
+    for (const [trouble, gapMs] of Object.entries(this.#troubles)) this.#later(trouble as FaultKind, gapMs)
   }
 
   /** Ends all faults: every node runs, can reach every other node, and is neither stalled nor drifting. */
@@ -70,7 +70,7 @@ export class Nemesis {
     }
   }
 
-  #later(trouble: Trouble, gapMs: number): void {
+  #later(trouble: FaultKind, gapMs: number): void {
     this.#after(-Math.log(1 - this.#prng.float()) * gapMs, () => {
       if (this.#strike(trouble)) this.happened.set(trouble, (this.happened.get(trouble) ?? 0) + 1)
       this.#later(trouble, gapMs)
@@ -85,7 +85,7 @@ export class Nemesis {
   }
 
   /** Injects one fault. Returns false if the fault had no suitable target. */
-  #strike(trouble: Trouble): boolean {
+  #strike(trouble: FaultKind): boolean {
     const cluster = this.#cluster
     const prng = this.#prng
     const victim = prng.pick(cluster.hosts)
@@ -238,7 +238,7 @@ function isVoteSpare(cluster: Cluster, nodeId: NodeId): boolean {
   return isWhole && leader.isMembershipCommitted && cluster.host(nodeId).node !== null
 }
 
-const isSeatedAt = ({ metadata, membership }: SimNode, { nodeId, role }: Seat) =>
+const isSeatedAt = ({ metadata, membership }: SimNode, { nodeId, role }: MemberWithRole) =>
   role === 'voter' ||
   (membership.filter(seat => seat.role === 'voter').length >= 3 && isSeated(metadata, membership, nodeId))
 

@@ -9,16 +9,16 @@ import { invariant } from '../../base/invariant.ts'
 import type { Anomaly, AnomalyKind } from './anomalies.ts'
 import type { ProduceRequest, Serial } from './client-door.ts'
 import type { History, HistoryEvent } from './history.ts'
-import { lookLast, type Promised } from './last-look.ts'
-import { type Asked, type BatchFacts, LogOracle, type Sending } from './log-oracle.ts'
+import { type Guarantees, runFinalChecks } from './last-look.ts'
+import { type BatchFacts, LogOracle, type ReadBaseline, type Sending } from './log-oracle.ts'
 
 /** Limit on the anomalies reported for one history. The first ones are the informative ones. */
 const anomaliesMax = 20
 
-export const leastPromised: Promised = { copiesMin: 1, tellsWriterLosses: false, leaseMs: null }
+export const leastPromised: Guarantees = { copiesMin: 1, tellsWriterLosses: false, leaseMs: null }
 
 /** Checks a whole history and returns its anomalies. */
-export function judge(history: History, promised: Partial<Promised> = {}): readonly Anomaly[] {
+export function judge(history: History, promised: Partial<Guarantees> = {}): readonly Anomaly[] {
   const oracle = new Oracle(promised)
   for (const event of history.events) oracle.take(event)
   oracle.finish()
@@ -27,11 +27,11 @@ export function judge(history: History, promised: Partial<Promised> = {}): reado
 
 export class Oracle {
   readonly anomalies: Anomaly[] = []
-  readonly #promised: Promised
+  readonly #promised: Guarantees
   readonly #logs = new Map<number, LogOracle>()
   /** Indexed by request number. */
   readonly #sendings: (Sending | undefined)[] = []
-  readonly #askings: (Asked | undefined)[] = []
+  readonly #askings: (ReadBaseline | undefined)[] = []
   readonly #batches = new Map<ProduceRequest, BatchFacts>()
   readonly #batchBySerial: (BatchFacts | undefined)[] = []
   /** How often each node has restarted. */
@@ -40,7 +40,7 @@ export class Oracle {
   readonly #producerEpochs = new Map<number, number>()
   #nowMs = 0
 
-  constructor(promised: Partial<Promised> = {}) {
+  constructor(promised: Partial<Guarantees> = {}) {
     this.#promised = { ...leastPromised, ...promised }
   }
 
@@ -94,7 +94,7 @@ export class Oracle {
   finish(): void {
     const batches = [...this.#batches.values()]
     for (const log of this.#logs.values()) {
-      if (log.drains.length > 0) lookLast(log, batches, this.#promised, this.#report)
+      if (log.drains.length > 0) runFinalChecks(log, batches, this.#promised, this.#report)
     }
   }
 

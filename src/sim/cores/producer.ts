@@ -11,7 +11,7 @@
  * All timeouts and counts are drawn once per client, so that one run mixes clients with long and short timeouts.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { ProduceAnswer, ProduceRequest } from './client-door.ts'
+import type { ProduceRequest, SimProduceResponse } from './client-door.ts'
 import { KnownWriter } from './known-writer.ts'
 import { Alarm, type Workload } from './workload.ts'
 
@@ -208,7 +208,7 @@ export class Producer {
     })
   }
 
-  #note(request: number, answer: ProduceAnswer): void {
+  #note(request: number, answer: SimProduceResponse): void {
     const { door, history } = this.#workload
     if (answer.ok) {
       const { base, leaderEpoch } = answer
@@ -220,7 +220,7 @@ export class Producer {
     }
   }
 
-  #answered(entry: OpenBatch, request: number, answer: ProduceAnswer): void {
+  #answered(entry: OpenBatch, request: number, answer: SimProduceResponse): void {
     if (answer.ok && !this.#prng.chance(this.#style.deafness)) this.#acknowledged(entry)
     else if (entry.request === request) {
       this.#attemptEnded(entry)

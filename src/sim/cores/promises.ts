@@ -12,7 +12,7 @@ import type { Host } from './host.ts'
 import type { DiskImage } from './image.ts'
 
 /** Returns a description of what the Raft message claims and the disk lacks, or null if the disk backs the message. */
-export function whyUnkeptRaft(disk: DiskImage, message: Message): string | null {
+export function undurableRaftClaim(disk: DiskImage, message: Message): string | null {
   const { hardState } = disk
   const term = hardState?.term ?? 0
   switch (message.type) {
@@ -38,7 +38,7 @@ const lastIndexOf = ({ entries, snapshot }: DiskImage): number => entries.at(-1)
  * The same check for chain messages. It skips sealed and dropped segments, because other nodes decided to truncate or
  * drop those.
  */
-export function whyUnkeptChain({ durable, written }: SimDisk, message: ChainMessage): string | null {
+export function undurableChainClaim({ durable, written }: SimDisk, message: ChainMessage): string | null {
   if (message.type !== 'ack' && message.type !== 'recoveryAck' && message.type !== 'fenceReply') return null
   const image = written.segments.get(message.segment)
   const isRefusal = message.type === 'fenceReply' && message.standing === 'stranger'

@@ -6,7 +6,7 @@
  * The readers check nothing themselves: their requests and the responses go into the history.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { ReadAnswer } from './client-door.ts'
+import type { SimReadResponse } from './client-door.ts'
 import { KnownWriter } from './known-writer.ts'
 import { Alarm, roundingMs, type Workload } from './workload.ts'
 
@@ -110,7 +110,7 @@ export class Reader {
     this.#position = isAtEnd ? highWatermark : this.#prng.between(logStart, highWatermark)
   }
 
-  #answered(answer: ReadAnswer): void {
+  #answered(answer: SimReadResponse): void {
     this.#isWaiting = false
     this.#workload.waiting -= 1
     if (answer.ok) this.#follow(answer)
@@ -118,7 +118,7 @@ export class Reader {
     if (this.#prng.chance(this.#style.changesNode)) this.#node = null
   }
 
-  #follow(answer: Extract<ReadAnswer, { ok: true }>): void {
+  #follow(answer: Extract<SimReadResponse, { ok: true }>): void {
     const last = answer.records.at(-1)
     if (last !== undefined) this.#position = last.offset + 1
     const hasMore = last !== undefined && this.#position < answer.highWatermark && this.#style.kind === 'follower'

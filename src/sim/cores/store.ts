@@ -8,7 +8,7 @@ import type { Prng } from '../../base/prng.ts'
 import type { ChainRecord, RestoredSegment } from '../../chain/events.ts'
 import { type Later, later } from '../../chain/store.ts'
 import type { Node } from '../../node/node.ts'
-import type { BootIdentity, NodeStore, RaftSave } from '../../node/ports.ts'
+import type { IncarnationIdentity, NodeStore, RaftSave } from '../../node/ports.ts'
 import type { Host } from './host.ts'
 import type { DiskRecord } from './image.ts'
 import { recordKept } from './lent-batches.ts'
@@ -60,7 +60,7 @@ export class SimStore implements NodeStore {
     this.#host.disk.write({ kind: 'chain', write, record: recordKept(record) })
   }
 
-  saveIdentity(identity: BootIdentity): void {
+  saveIdentity(identity: IncarnationIdentity): void {
     this.#host.disk.write({ kind: 'identity', identity })
   }
 

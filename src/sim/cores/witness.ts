@@ -15,7 +15,7 @@ import {
   partitionKey,
   type Segment,
 } from '../../chain/segment.ts'
-import { completeCopies } from '../../cluster/chain-changes.ts'
+import { completeReplicas } from '../../cluster/chain-changes.ts'
 import { decodeCommand, type ReadCommand } from '../../cluster/commands.ts'
 import { Metadata } from '../../cluster/metadata.ts'
 import type { Role } from '../../raft/events.ts'
@@ -24,7 +24,7 @@ import { entryTypes, type RaftEntry } from '../../raft/storage.ts'
 import type { Host } from './host.ts'
 import type { DiskRecord } from './image.ts'
 import type { SimNode } from './node.ts'
-import { isDurableOnMajority, whyUnkeptChain, whyUnkeptRaft } from './promises.ts'
+import { isDurableOnMajority, undurableChainClaim, undurableRaftClaim } from './promises.ts'
 import type { ClusterTuning } from './tuning.ts'
 
 export interface Anomaly {
@@ -135,7 +135,7 @@ export class Witness {
 
   /** Checks that what a Raft message claims is durable on the sender's disk before the message is sent. */
   onRaftSend(node: SimNode, message: Message): void {
-    const why = whyUnkeptRaft(node.host.disk.durable, message)
+    const why = undurableRaftClaim(node.host.disk.durable, message)
     if (why !== null) this.report('told before durable', `node ${node.host.nodeId}: ${why}`)
   }
 
@@ -328,7 +328,7 @@ export class Witness {
    */
   #checkSurplus(key: PartitionKey, before: Segment | null, after: Segment, { config }: Partition): void {
     if (before?.id !== after.id || after.state === 'deleting') return
-    const [had, has] = [completeCopies(before, this.reference), completeCopies(after, this.reference)]
+    const [had, has] = [completeReplicas(before, this.reference), completeReplicas(after, this.reference)]
     if (has >= Math.min(had, config.replicas)) return
     this.report('I14 RepairSafe', `${key}: ${after.id} has ${has} complete copies left of ${config.replicas}`)
   }
@@ -384,7 +384,7 @@ export class Witness {
       if (effect.do === 'write') this.#onWrite(node, event, effect.record)
       else if (effect.do === 'readable') this.#onReadable(node, partitionKey(effect.partition), effect.highWatermark)
       else if (effect.do === 'send') {
-        const why = whyUnkeptChain(node.host.disk, effect.message)
+        const why = undurableChainClaim(node.host.disk, effect.message)
         if (why !== null) this.report('told before durable', `node ${node.host.nodeId}: ${why}`)
       }
     }

@@ -3,7 +3,7 @@
  * partition. All of it is the clients' own knowledge; none comes from inside the cluster.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { ClientDoor, ReadAnswer } from './client-door.ts'
+import type { ClientGateway, SimReadResponse } from './client-door.ts'
 import type { History } from './history.ts'
 
 /** Counters of client activity, for the run's report. */
@@ -32,7 +32,7 @@ export interface Seen {
 }
 
 export class Workload {
-  readonly door: ClientDoor
+  readonly door: ClientGateway
   readonly history: History
   readonly prng: Prng
   readonly seen: readonly Seen[]
@@ -59,7 +59,7 @@ export class Workload {
   #serials = 0
   #producerIds = 1000
 
-  constructor(door: ClientDoor, history: History) {
+  constructor(door: ClientGateway, history: History) {
     this.door = door
     this.history = history
     this.prng = door.prng.fork()
@@ -97,7 +97,7 @@ export class Workload {
     from: number,
     recordsMax: number,
     isFinal: boolean,
-    onAnswer: (answer: ReadAnswer) => void,
+    onAnswer: (answer: SimReadResponse) => void,
   ): void {
     const { door, history } = this
     const request = history.nextRequest()
@@ -111,7 +111,7 @@ export class Workload {
     })
   }
 
-  #see(partition: number, answer: Extract<ReadAnswer, { ok: true }>): void {
+  #see(partition: number, answer: Extract<SimReadResponse, { ok: true }>): void {
     const seen = this.seenOf(partition)
     if (answer.highWatermark > seen.highWatermark) seen.highWatermark = answer.highWatermark
     if (answer.logStart > seen.logStart) seen.logStart = answer.logStart
@@ -121,18 +121,18 @@ export class Workload {
 
 /**
  * A single alarm for all of a client's deadlines. It rings at the earliest time that it was set to. Timers of
- * `ClientDoor` cannot be cancelled, so an obsolete timer is reused for later deadlines instead of starting one timer
+ * `ClientGateway` cannot be cancelled, so an obsolete timer is reused for later deadlines instead of starting one timer
  * for each.
  */
 export class Alarm {
-  readonly #door: ClientDoor
+  readonly #door: ClientGateway
   readonly #ring: () => void
   readonly #onTimer = () => this.#timer()
   #dueMs = Number.POSITIVE_INFINITY
   /** The due times of the pending timers, earliest last. */
   readonly #timers: number[] = []
 
-  constructor(door: ClientDoor, ring: () => void) {
+  constructor(door: ClientGateway, ring: () => void) {
     this.#door = door
     this.#ring = ring
   }

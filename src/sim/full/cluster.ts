@@ -10,13 +10,13 @@ import type { Metadata } from '../../cluster/metadata.ts'
 import { brokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { Links } from '../../node/links.ts'
-import { inFull } from '../single/world.ts'
+import { InProcessLinks } from '../../node/links.ts'
+import { formatError } from '../single/world.ts'
 import { SimulatedBucket } from '../testing/object-store.ts'
 import { Scheduler } from '../testing/scheduler.ts'
 import { Joiner } from './joiner.ts'
-import { Machine, type MachineParts } from './machine.ts'
-import { drawPlan, type Plan, type Wishes } from './plan.ts'
+import { Machine, type MachineDeps } from './machine.ts'
+import { drawPlan, type Plan, type ScenarioOptions } from './plan.ts'
 import { zones } from './relay/traffic.ts'
 
 export interface Anomaly {
@@ -43,7 +43,7 @@ export class NodesCluster {
   readonly #machines = new Map<number, Machine>()
   /** The machines that are currently in the cluster. `add` and `takeAway` change the set. */
   readonly machines: ReadonlyMap<number, Machine> = this.#machines
-  readonly links: Links
+  readonly links: InProcessLinks
   readonly bucket: SimulatedBucket | null
   /**
    * The pool for all frames. A buffer is overwritten as soon as it is released, which exposes any use after release.
@@ -62,7 +62,7 @@ export class NodesCluster {
   readonly clusterId: TopicId
   #newest: Metadata | null = null
 
-  constructor(seed: number, wishes: Wishes) {
+  constructor(seed: number, wishes: ScenarioOptions) {
     this.scheduler = new Scheduler(seed)
     this.prng = this.scheduler.prng.fork()
     const { prng, scheduler } = this
@@ -70,14 +70,14 @@ export class NodesCluster {
     const { nodeIds, hasStore } = this.plan
     const onBroken = (kind: string, text: string) => this.broken(kind, text)
     this.clusterId = randomId(prng)
-    this.links = new Links(nodeIds, inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken), this.memory)
+    this.links = new InProcessLinks(nodeIds, inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken), this.memory)
     this.bucket = hasStore ? this.#newBucket() : null
     for (const nodeId of nodeIds) this.#machines.set(nodeId, this.newMachine(nodeId))
     for (const [i, role] of (this.plan.roles ?? []).entries()) this.machine(i + 1).role = role
   }
 
   /** Creates a machine without adding it to `machines`. */
-  newMachine(nodeId: NodeId, own: Partial<MachineParts> = {}): Machine {
+  newMachine(nodeId: NodeId, own: Partial<MachineDeps> = {}): Machine {
     const { slowness, tuning, scrub, settings, hasStore } = this.plan
     const rack = this.plan.wishes.hasZones === true ? (zones[(nodeId - 1) % zones.length] as string) : ''
     const configs = brokerConfigs({
@@ -173,7 +173,7 @@ export class NodesCluster {
   // ── time, for clients
 
   spawn(client: (prng: Prng) => Promise<unknown>): void {
-    client(this.prng.fork()).catch(error => this.broken('fault of the simulator', inFull(error)))
+    client(this.prng.fork()).catch(error => this.broken('fault of the simulator', formatError(error)))
   }
 
   sleep(ms: number): Promise<void> {
@@ -393,7 +393,7 @@ function inOrder(
       try {
         arrive()
       } catch (error) {
-        onBroken('unsound message', `from node ${from} to node ${to}: ${inFull(error)}`)
+        onBroken('unsound message', `from node ${from} to node ${to}: ${formatError(error)}`)
       }
     })
   }

@@ -6,7 +6,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import { startLimitMs } from './cluster.ts'
 import { anyFault } from './faults.ts'
 import { perhapsFault, takeDown } from './operator.ts'
@@ -61,7 +61,7 @@ export async function changeConfigs(run: NodesRun): Promise<void> {
  * Replaces a disk while replication is throttled. Copying to the new disk must stay within the rate, writes must
  * continue, and the cluster must become healthy once the throttle is lifted.
  */
-export async function throttleCopies(run: NodesRun): Promise<void> {
+export async function throttleReplication(run: NodesRun): Promise<void> {
   const { prng } = run
   const side = prng.pick(['leader', 'follower'])
   const rate = prng.pick([0, 0, 200])
@@ -98,7 +98,7 @@ export async function throttleCopies(run: NodesRun): Promise<void> {
 }
 
 /** No node receives a sealed segment of the topic until the returned function is called. */
-export async function pauseCopies(run: NodesRun, topic: string): Promise<() => Promise<void>> {
+export async function pauseReplication(run: NodesRun, topic: string): Promise<() => Promise<void>> {
   const setRate = (rate: number | null) =>
     mustEnd(run, alterBroker(run, clusterWide, 'follower.replication.throttled.rate', rate))
   await mustEnd(
@@ -153,7 +153,7 @@ async function alter(
     run.spawn(async () => {
       const frame = await asked.catch(failure => {
         // A broker that is shutting down gracefully closes the connection, which is not a failure.
-        if (life.isServing) run.broken('request failed', `${api.name}: ${inFull(failure)}`)
+        if (life.isServing) run.broken('request failed', `${api.name}: ${formatError(failure)}`)
         return null
       })
       if (frame === null) return

@@ -25,7 +25,7 @@ interface Replica {
   readonly isAtLeader: boolean
 }
 
-interface Harmed extends Replica {
+interface CorruptReplica extends Replica {
   readonly isWhole: () => boolean
 }
 
@@ -85,12 +85,13 @@ function note(run: NodesRun, { machine, path }: Replica, what: string, position:
   machine.mayReportDamage = true
 }
 
-async function awaitRepairs(run: NodesRun, replicas: readonly Harmed[]): Promise<void> {
-  const recordOf = ({ partition, segment }: Harmed) =>
+async function awaitRepairs(run: NodesRun, replicas: readonly CorruptReplica[]): Promise<void> {
+  const recordOf = ({ partition, segment }: CorruptReplica) =>
     run.metadata?.partition(partition)?.chain.find(({ id, state }) => id === segment.id && state !== 'deleting')
-  const isNamed = (one: Harmed) => recordOf(one)?.replicas.some(({ nodeId }) => nodeId === one.machine.nodeId) === true
-  const isOver = (one: Harmed) => !isNamed(one) || one.isWhole()
-  const uncounted = new Set<Harmed>()
+  const isNamed = (one: CorruptReplica) =>
+    recordOf(one)?.replicas.some(({ nodeId }) => nodeId === one.machine.nodeId) === true
+  const isOver = (one: CorruptReplica) => !isNamed(one) || one.isWhole()
+  const uncounted = new Set<CorruptReplica>()
   const watch = () => {
     for (const one of replicas) {
       const isCounted = recordOf(one)?.complete?.includes(one.machine.nodeId)
@@ -111,7 +112,7 @@ async function awaitRepairs(run: NodesRun, replicas: readonly Harmed[]): Promise
     }
   } else await perhapsFault(run, 0.5)
   if (!(await run.poll(watch, 20, repairLimitMs)) && !run.isBroken) {
-    const { machine, name } = replicas.find(one => !isOver(one)) as Harmed
+    const { machine, name } = replicas.find(one => !isOver(one)) as CorruptReplica
     run.broken('corruption stays', `node ${machine.nodeId} keeps a corrupt replica of ${name}`)
   }
   // Waits until the new files are durable and the replicas count as complete again.

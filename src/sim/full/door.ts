@@ -1,5 +1,5 @@
 /**
- * Implements `ClientDoor`, the interface that the cluster simulation's clients use, with ordinary Kafka requests to
+ * Implements `ClientGateway`, the interface that the cluster simulation's clients use, with ordinary Kafka requests to
  * whole nodes. A client may address a node that does not lead the partition; it then continues at the leader that this
  * node names.
  */
@@ -16,12 +16,18 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import type { ClientDoor, ProduceAnswer, ProduceRequest, ReadAnswer, ReadRecord } from '../cores/client-door.ts'
+import type {
+  ClientGateway,
+  ProduceRequest,
+  ReadRecord,
+  SimProduceResponse,
+  SimReadResponse,
+} from '../cores/client-door.ts'
 import { fingerprint, makeBatch, readBatches } from '../single/batches.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import type { NodesCluster } from './cluster.ts'
 import { isCutOff } from './kafka-client.ts'
-import type { Life } from './machine.ts'
+import type { NodeIncarnation } from './machine.ts'
 
 export const notIdempotent = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 /** The topic stores batches unchanged. */
@@ -34,7 +40,7 @@ interface Shown {
   logStart: number
 }
 
-export class KafkaDoor implements ClientDoor {
+export class KafkaGateway implements ClientGateway {
   readonly prng: Prng
   readonly partitions: number
   readonly #cluster: NodesCluster
@@ -42,7 +48,7 @@ export class KafkaDoor implements ClientDoor {
   /** Maps a batch's fingerprint to the serial number of its first record. */
   readonly #serials = new Map<string, number>()
   /** What clients were last shown, by node incarnation and partition. */
-  readonly #shown = new WeakMap<Life, Map<number, Shown>>()
+  readonly #shown = new WeakMap<NodeIncarnation, Map<number, Shown>>()
   readonly #topic: string
   #correlation = 0
 
@@ -90,9 +96,9 @@ export class KafkaDoor implements ClientDoor {
     })
   }
 
-  produce(node: number, request: ProduceRequest, onAnswer: (answer: ProduceAnswer) => void): void {
+  produce(node: number, request: ProduceRequest, onAnswer: (answer: SimProduceResponse) => void): void {
     const { acks, partition } = request
-    this.#visit<ProduceAnswer>(node, onAnswer, async life => {
+    this.#visit<SimProduceResponse>(node, onAnswer, async life => {
       const batch = this.#batchOf(request)
       const answer = await this.#ask(life, apis.produce, 9, {
         acks: acks === 'all' ? -1 : acks,
@@ -116,9 +122,9 @@ export class KafkaDoor implements ClientDoor {
     partition: number,
     from: number,
     recordsMax: number,
-    onAnswer: (answer: ReadAnswer) => void,
+    onAnswer: (answer: SimReadResponse) => void,
   ): void {
-    this.#visit<ReadAnswer>(node, onAnswer, async life => {
+    this.#visit<SimReadResponse>(node, onAnswer, async life => {
       const store = life.engine?.topicByName(this.#topic)?.partitions[partition]
       const leader = store?.leader ?? (-1 as NodeId)
       const asked = leader === node ? life : (this.#cluster.machines.get(leader)?.life ?? null)
@@ -147,7 +153,7 @@ export class KafkaDoor implements ClientDoor {
     })
   }
 
-  async #fetch(life: Life, partition: number, from: number, recordsMax: number): Promise<ReadAnswer> {
+  async #fetch(life: NodeIncarnation, partition: number, from: number, recordsMax: number): Promise<SimReadResponse> {
     const store = life.engine?.topicByName(this.#topic)?.partitions[partition]
     if (store === undefined) return { ok: false, error: 'UNKNOWN_TOPIC_OR_PARTITION' }
     const { topicId, leaderEpoch } = store
@@ -198,7 +204,7 @@ export class KafkaDoor implements ClientDoor {
    * Keeps the offsets and leader epoch shown through one node incarnation from decreasing, although its reads may go to
    * different leaders.
    */
-  #show(life: Life, partition: number, now: Shown): Shown {
+  #show(life: NodeIncarnation, partition: number, now: Shown): Shown {
     const partitions = this.#shown.get(life) ?? new Map<number, Shown>()
     this.#shown.set(life, partitions)
     const before = partitions.get(partition) ?? now
@@ -215,7 +221,7 @@ export class KafkaDoor implements ClientDoor {
    * Sends a request to a node over a simulated network, which occasionally loses the response. A node that is down does
    * not respond.
    */
-  #visit<T>(node: number, onAnswer: (answer: T) => void, ask: (life: Life) => Promise<T>): void {
+  #visit<T>(node: number, onAnswer: (answer: T) => void, ask: (life: NodeIncarnation) => Promise<T>): void {
     this.after(this.#latencyMs(), () => {
       const life = this.#cluster.machines.get(node)?.life ?? null
       if (life === null || !life.isServing) return
@@ -229,14 +235,14 @@ export class KafkaDoor implements ClientDoor {
           // anomaly.
           const isClosed = error instanceof ProtocolError && (!life.isServing || error.message.includes('acks=0'))
           if (!life.isOver && !isClosed && !isCutOff(error))
-            this.#cluster.broken('request failed', `node ${node}: ${inFull(error)}`)
+            this.#cluster.broken('request failed', `node ${node}: ${formatError(error)}`)
         },
       )
     })
   }
 
   async #ask<A extends Api>(
-    life: Life,
+    life: NodeIncarnation,
     api: A,
     version: number,
     body: Draft<A['request']>,

@@ -3,18 +3,18 @@
  * offset than any node reported earlier.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
-import type { KafkaDoor } from './door.ts'
+import type { KafkaGateway } from './door.ts'
 
 const pauseMs = 250
 
-export class Ends implements Feature {
+export class LatestOffsetChecker implements Feature {
   readonly #cluster: NodesCluster
-  readonly #door: KafkaDoor
+  readonly #door: KafkaGateway
   /** The highest latest offset reported so far, by partition. */
   readonly #stated = new Map<number, number>()
   #isStopping = false
 
-  constructor(cluster: NodesCluster, door: KafkaDoor) {
+  constructor(cluster: NodesCluster, door: KafkaGateway) {
     this.#cluster = cluster
     this.#door = door
   }

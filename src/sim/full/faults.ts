@@ -20,14 +20,14 @@ export async function crash(run: NodesRun, end: (nodeId: number) => void): Promi
   }
 }
 
-export async function part(run: NodesRun): Promise<void> {
+export async function partitionNetwork(run: NodesRun): Promise<void> {
   const alone = run.prng.pick(run.nodeIds)
   run.part([alone], ...(run.prng.chance(0.2) ? run.nodeIds.filter(id => id !== alone).map(id => [id]) : []))
   await run.pass(run.prng.pick([20, 500, 4000]) * run.prng.float())
   run.heal()
 }
 
-/** Makes a node's connections hang. Unlike with `part`, the nodes are not notified of a lost connection. */
+/** Makes a node's connections hang. Unlike with `partitionNetwork`, the nodes are not notified of a lost connection. */
 async function hang(run: NodesRun): Promise<void> {
   const [nodeId = 1, ...others] = run.shuffledNodeIds()
   const ms = run.prng.pick([500, 4000]) * run.prng.float()
@@ -148,7 +148,7 @@ export function anyFault(run: NodesRun): Promise<void> {
     ...(bucket === null ? [] : [() => storeAway(run, bucket)]),
     () => crash(run, nodeId => run.kill(nodeId)),
     () => crash(run, nodeId => run.losePower(nodeId)),
-    () => part(run),
+    () => partitionNetwork(run),
     () => hang(run),
     () => slow(run),
     () => stop(run),

@@ -3,7 +3,7 @@ import type { Prng } from '../../base/prng.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { groupMember, simpleCommitter } from '../single/group-clients.ts'
 import { GroupOracle } from '../single/group-oracle.ts'
-import { consumedTopic, type GroupGround, type GroupProcess, GroupWorkload } from '../single/group-workload.ts'
+import { consumedTopic, type GroupContext, type GroupProcess, GroupWorkload } from '../single/group-workload.ts'
 import type { Answer } from '../single/world.ts'
 import { type Feature, type NodesCluster, startLimitMs } from './cluster.ts'
 
@@ -14,7 +14,7 @@ const againMs = 100
 export class Groups implements Feature {
   readonly #cluster: NodesCluster
   readonly #prng: Prng
-  readonly #workload: GroupWorkload<GroupGround>
+  readonly #workload: GroupWorkload<GroupContext>
   #isStopping = false
 
   constructor(cluster: NodesCluster) {
@@ -67,7 +67,7 @@ export class Groups implements Feature {
     }
   }
 
-  #ground(): GroupGround {
+  #ground(): GroupContext {
     const cluster = this.#cluster
     const broken = (kind: string, text: string) => cluster.broken(kind, text)
     const oracle = new GroupOracle({ damageReported: false, syncFailed: false, report: broken })

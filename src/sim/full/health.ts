@@ -9,7 +9,7 @@
  * The list of segments comes from the metadata, but their locations come from the disks themselves.
  */
 
-import { fenceQuorumOf, isGivenUp, isStored, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { fenceQuorumOf, isDiskless, isGivenUp, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { viewCluster, viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import type { NodesCluster } from './cluster.ts'
@@ -112,7 +112,7 @@ export class Health {
     const end = segment.end ?? Math.max(0, ...watermarks.map(one => one?.highWatermark ?? 0))
     if (segment.state === 'deleting' || isGivenUp(segment) || end <= Math.max(segment.base, logStart)) return null
     // A segment with `tidelog.flush=store` needs no disk. The scenarios that wipe disks check its durability.
-    if (isStored(segment)) return null
+    if (isDiskless(segment)) return null
     if (segment.sealReason === 'compaction' && segment.bytes === 0) return null
     const path = pathOfSegment(partition, segment)
     // A corrupted file counts as present, because a node cannot know of corruption before it reads the file.

@@ -9,7 +9,7 @@ import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import { admit } from '../../engine/joining/admission.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../../engine/joining/join.ts'
 import { anyNode } from '../../wire/peer-join.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import { MemoryDisk } from '../testing/disk.ts'
 import { FileSystem } from '../testing/file-system.ts'
 import type { NodesCluster } from './cluster.ts'
@@ -59,7 +59,7 @@ export class Joiner {
     this.#join(disk, () => life.isOver).catch(error => {
       if (life.isOver) return
       if (error instanceof TidelogError && error.code === 'CONFIG') this.refusal = error.message
-      else this.#cluster.broken('no start', `a joining node: ${inFull(error)}`)
+      else this.#cluster.broken('no start', `a joining node: ${formatError(error)}`)
     })
   }
 

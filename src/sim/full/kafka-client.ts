@@ -13,9 +13,9 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import type { NodesCluster } from './cluster.ts'
-import type { Life } from './machine.ts'
+import type { NodeIncarnation } from './machine.ts'
 
 /** How long a client waits for a response. */
 export const answerMs = 4_000
@@ -126,7 +126,7 @@ export class KafkaClient {
    * Sends a request to a node over a simulated network, which occasionally loses the response. A node that is down does
    * not respond.
    */
-  visit<T>(node: number, what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T> {
+  visit<T>(node: number, what: string, request: (broker: Broker, life: NodeIncarnation) => Promise<T>): Promise<T> {
     const { scheduler, machines } = this.cluster
     return new Promise((resolve, reject) => {
       scheduler.after(answerMs, () => reject(noAnswer))
@@ -143,7 +143,8 @@ export class KafkaClient {
             // A node that is shutting down gracefully closes the connection, so only errors of a serving node are
             // anomalies.
             if (isCutOff(error)) reject(noAnswer)
-            else if (life.isServing) this.cluster.broken('request failed', `${what} at node ${node}: ${inFull(error)}`)
+            else if (life.isServing)
+              this.cluster.broken('request failed', `${what} at node ${node}: ${formatError(error)}`)
           },
         )
       })

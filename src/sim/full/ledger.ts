@@ -9,7 +9,7 @@ import type { PartitionId } from '../../chain/segment.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { takingTime } from '../single/node.ts'
+import { simulatedCompute } from '../single/node.ts'
 import { type NodesCluster, startLimitMs } from './cluster.ts'
 
 export interface Entry {
@@ -18,7 +18,7 @@ export interface Entry {
   readonly atMs: number
 }
 
-export interface Book {
+export interface PartitionLedger {
   readonly id: PartitionId
   readonly topic: string
   readonly name: string
@@ -29,7 +29,7 @@ export interface Book {
 }
 
 export class Ledger {
-  readonly books: Book[] = []
+  readonly books: PartitionLedger[] = []
   readonly #cluster: NodesCluster
   #isWriting = false
   #serial = 0
@@ -81,7 +81,7 @@ export class Ledger {
    * be at its offset, unless its loss is allowed. `whyKept` returns the reason why a record must survive, or null if it
    * may be lost.
    */
-  async check(whyKept: (book: Book, entry: Entry) => string | null): Promise<void> {
+  async check(whyKept: (book: PartitionLedger, entry: Entry) => string | null): Promise<void> {
     const cluster = this.#cluster
     for (const book of this.books) {
       if (cluster.isBroken) return
@@ -105,7 +105,7 @@ export class Ledger {
     }
   }
 
-  #stateOf({ id, name }: Book): string {
+  #stateOf({ id, name }: PartitionLedger): string {
     const chain = this.#cluster.metadata?.partition(id)?.chain ?? []
     const told = chain.slice(-8).map(({ id, base, end, state, sealReason, writer, replicas, complete }) => {
       return `${id} [${base}, ${end}) ${state} (${sealReason}) by ${writer} on ${replicas.map(({ nodeId }) => nodeId)}, complete on ${complete}`
@@ -113,14 +113,14 @@ export class Ledger {
     return `${name}: ${told.join('; ')}`
   }
 
-  #leaderOf({ id }: Book) {
+  #leaderOf({ id }: PartitionLedger) {
     const all = this.#cluster.engines.map(engine => engine.topicById(id.topicId)?.partitions[id.index])
     return all.find(
       (partition, i) => partition?.isReady === true && partition.leader === this.#cluster.engines[i]?.nodeId,
     )
   }
 
-  async #append(book: Book): Promise<void> {
+  async #append(book: PartitionLedger): Promise<void> {
     const { scheduler } = this.#cluster
     const value = String(this.#serial++)
     const bytes = buildBatch([{ value }], { baseTimestamp: scheduler.wallMs })
@@ -128,9 +128,9 @@ export class Ledger {
     if (outcome?.error === 'NONE') book.acknowledged.push({ offset: outcome.baseOffset, value, atMs: scheduler.nowMs })
   }
 
-  async #read(book: Book): Promise<ReadonlyMap<number, string>> {
+  async #read(book: PartitionLedger): Promise<ReadonlyMap<number, string>> {
     const { scheduler, prng } = this.#cluster
-    const compute = takingTime(
+    const compute = simulatedCompute(
       scheduler.clock(() => true),
       prng.fork(),
     )

@@ -17,14 +17,14 @@ import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { KnownNodes, loadPeersFile } from '../../engine/joining/known-nodes.ts'
-import { type Discard, type EntryParts, enterStateless, identityOf } from '../../engine/stateless/entry.ts'
-import { StatelessWatch } from '../../engine/stateless/watch.ts'
+import { type Discard, type EntryDeps, enterStateless, identityOf } from '../../engine/stateless/entry.ts'
+import { ObsoleteDirectoryWatch } from '../../engine/stateless/watch.ts'
 import { topicsFolder } from '../../log/paths.ts'
-import type { Link, Links } from '../../node/links.ts'
+import type { InProcessLink, InProcessLinks } from '../../node/links.ts'
 import type { NodeSettings } from '../../node/ports.ts'
-import { settingsOf, takingTime } from '../single/node.ts'
+import { settingsOf, simulatedCompute } from '../single/node.ts'
 import type { NodeTuning } from '../single/tuning.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import { MemoryDisk, type MemoryDiskOptions } from '../testing/disk.ts'
 import { FileSystem } from '../testing/file-system.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'
@@ -33,13 +33,13 @@ import { mountPoint, type SimulatedVolume } from '../testing/volume.ts'
 
 const restartMs = 1000
 
-export interface MachineParts {
+export interface MachineDeps {
   readonly nodeId: NodeId
   readonly scheduler: Scheduler
   readonly prng: Prng
   /** The baseline factor on disk latencies. At 1, a sync takes one or two milliseconds. */
   readonly slowness: number
-  readonly links: Links
+  readonly links: InProcessLinks
   readonly isStateless: boolean
   readonly rewritesSoon: boolean
   readonly bucket: Pick<SimulatedBucket, 'connect'> | null
@@ -53,7 +53,7 @@ export interface MachineParts {
 }
 
 /** One incarnation of a node: a single run of its process. */
-export interface Life {
+export interface NodeIncarnation {
   /** Numbers the incarnations on this machine, from 1. */
   readonly number: number
   readonly disk: MemoryDisk
@@ -111,20 +111,20 @@ export class Machine {
   /** Null while the machine has no formatted disk. */
   diskId: DiskId | null = null
   formattedAtMs = Number.NEGATIVE_INFINITY
-  readonly #parts: MachineParts
+  readonly #parts: MachineDeps
   #files = new FileSystem()
-  #life: Life | null = null
+  #life: NodeIncarnation | null = null
   /** Of the current `#life`, once its engine is open. */
   #node: BrokerNode | null = null
   #lives = 0
 
-  constructor(parts: MachineParts) {
+  constructor(parts: MachineDeps) {
     this.nodeId = parts.nodeId
     this.address = firstAddressOf(parts.nodeId)
     this.#parts = parts
   }
 
-  get life(): Life | null {
+  get life(): NodeIncarnation | null {
     return this.#life
   }
 
@@ -185,7 +185,7 @@ export class Machine {
   start(discard: Discard | null = null): void {
     if (this.#life !== null) return
     const { scheduler, onBroken } = this.#parts
-    const life: Life = {
+    const life: NodeIncarnation = {
       number: ++this.#lives,
       disk: new MemoryDisk(this.#diskOptions(() => !life.isOver)),
       connection: {
@@ -210,7 +210,7 @@ export class Machine {
         this.kill()
         scheduler.after(restartMs, () => this.#lives === life.number && this.start())
       } else if (this.mayBeRefused) this.refusal = String(error)
-      else onBroken('no start', `node ${this.nodeId}: ${inFull(error)}`)
+      else onBroken('no start', `node ${this.nodeId}: ${formatError(error)}`)
     })
   }
 
@@ -235,12 +235,12 @@ export class Machine {
       await node.handOver()
       await node.close()
     } catch (error) {
-      if (!life.isOver) this.#parts.onBroken('no clean stop', `node ${this.nodeId}: ${inFull(error)}`)
+      if (!life.isOver) this.#parts.onBroken('no clean stop', `node ${this.nodeId}: ${formatError(error)}`)
     }
     if (!life.isOver) this.#end('stops', ended => void ended.disk.kill())
   }
 
-  async #open(life: Life, discard: Discard | null): Promise<void> {
+  async #open(life: NodeIncarnation, discard: Discard | null): Promise<void> {
     const { nodeId, scheduler, prng, links, bucket, tuning, scrub, settings, configs, onBroken } = this.#parts
     const isAlive = () => !life.isOver
     const clock = { ...scheduler.clock(isAlive), nowMs: () => scheduler.wallMs + this.skewMs }
@@ -248,12 +248,12 @@ export class Machine {
     const random = { bytes: (length: number) => chance.bytes(length) }
     const store = bucket === null ? {} : { store: bucket.connect(isAlive, nodeId), storeUrl: 'simulated' }
     const volume = this.volume && mountPoint(() => this.volume, isAlive)
-    const io = { disk: life.disk, volume, clock, random, compute: takingTime(clock, random), ...store }
+    const io = { disk: life.disk, volume, clock, random, compute: simulatedCompute(clock, random), ...store }
     const fail = (error: unknown) => {
       if (life.isOver) return
       const isRemoved = this.mayBeRefused && error instanceof TidelogError && error.code === 'CONFIG'
       if (isRemoved) this.#end('was removed', ended => void ended.disk.kill())
-      else onBroken('node failed', `node ${nodeId}: ${inFull(error)}`)
+      else onBroken('node failed', `node ${nodeId}: ${formatError(error)}`)
     }
     const note = (event: object) => scheduler.note('report', `node ${nodeId} ${JSON.stringify(event)}`, 0, 0)
     const onEvent = (event: BrokerEvent) => {
@@ -295,7 +295,7 @@ export class Machine {
       life.isServing = true
       return
     }
-    const link: Link = links.linkOf(nodeId, clock)
+    const link: InProcessLink = links.linkOf(nodeId, clock)
     const identity =
       this.#parts.isStateless && io.store !== undefined
         ? await this.#enter({ disk: life.disk, store: io.store, clock, random, discard }, link)
@@ -317,15 +317,15 @@ export class Machine {
         this.#end(`starts again (${sentence})`, ended => void ended.disk.kill())
         this.start(why)
       }
-      new StatelessWatch({ engine, store: io.store, neighbors: link, clock, onDiscard, fail })
+      new ObsoleteDirectoryWatch({ engine, store: io.store, neighbors: link, clock, onDiscard, fail })
     }
     await node.register([{ name: 'kafka', host: this.advertisedHost ?? `node-${nodeId}`, port: 9092 }])
     life.isServing = true
   }
 
   async #enter(
-    io: Pick<EntryParts, 'disk' | 'store' | 'clock' | 'random' | 'discard'>,
-    link: Link,
+    io: Pick<EntryDeps, 'disk' | 'store' | 'clock' | 'random' | 'discard'>,
+    link: InProcessLink,
   ): Promise<NodeIdentity> {
     const { nodeId, scheduler } = this.#parts
     const note = (message: string) => scheduler.note('report', `node ${nodeId} ${message}`, 0, 0)
@@ -346,7 +346,7 @@ export class Machine {
     return identity
   }
 
-  #end(how: string, stop: (life: Life) => void): void {
+  #end(how: string, stop: (life: NodeIncarnation) => void): void {
     const life = this.#life
     if (life === null) return
     life.isOver = true

@@ -6,13 +6,13 @@ import { defaultControllerSettings } from '../../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import { type CompactionSettings, compactionSettings, type ScrubSettings } from '../../config/compaction-settings.ts'
-import { type ArchiveSettings, archiveSettings } from '../../config/tiering-settings.ts'
+import { archiveSettings, type TieringSettings } from '../../config/tiering-settings.ts'
 import type { NodeSettings } from '../../node/ports.ts'
 import { nodeSettings } from '../../node/settings.ts'
 import { commitPaceOf, drawTuning, type NodeTuning } from '../single/tuning.ts'
 
 /** The options that a scenario can set. */
-export interface Wishes {
+export interface ScenarioOptions {
   /** Adds transactional clients. */
   readonly hasTransactions?: boolean
   /** Spreads the nodes over three racks, and adds consumers of the transactional topic in each rack. */
@@ -59,7 +59,7 @@ export interface Wishes {
 }
 
 export interface Plan {
-  readonly wishes: Wishes
+  readonly wishes: ScenarioOptions
   readonly nodeIds: readonly NodeId[]
   readonly roles: readonly NodeRole[] | null
   /** The partition count of the main topic. */
@@ -72,7 +72,7 @@ export interface Plan {
   readonly hasStore: boolean
 }
 
-export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
+export function drawPlan(prng: Prng, seed: number, wishes: ScenarioOptions): Plan {
   const {
     isCalm = false,
     hasTable = false,
@@ -95,7 +95,7 @@ export function drawPlan(prng: Prng, seed: number, wishes: Wishes): Plan {
       ...(hasTable || hasEverything ? { compaction: drawCompaction(prng) } : {}),
       ...(hasStrict ? shortJournal : {}),
       ...(hasEverything || isCalm ? fewerCalls(prng) : {}),
-      ...(hasStore ? { archive: drawArchive(prng) } : {}),
+      ...(hasStore ? { archive: drawTiering(prng) } : {}),
       ...wishes.tuning?.(prng),
     },
     // Small journals cause data to be written more than once, so the slowest disks could not keep up with the load.
@@ -148,7 +148,7 @@ function drawCompaction(prng: Prng): CompactionSettings {
   }
 }
 
-function drawArchive(prng: Prng): ArchiveSettings {
+function drawTiering(prng: Prng): TieringSettings {
   return {
     ...archiveSettings,
     taskIntervalMs: prng.pick([100, 300]),

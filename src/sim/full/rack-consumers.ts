@@ -12,11 +12,11 @@ import { apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import type { Placed } from '../transactions/oracle.ts'
 import { committedValues } from '../transactions/records.ts'
 import type { NodesCluster } from './cluster.ts'
-import type { Life } from './machine.ts'
+import type { NodeIncarnation } from './machine.ts'
 
 const fetchVersion = 11
 const waitMs = 500
@@ -38,7 +38,7 @@ export class RackConsumer {
   position = 0
   readonly #cluster: NodesCluster
   readonly #prng: Prng
-  readonly #connections = new WeakMap<Life, ConnectionContext>()
+  readonly #connections = new WeakMap<NodeIncarnation, ConnectionContext>()
   #leader = -1
   #leaderEpoch = -1
   #node = -1
@@ -129,7 +129,7 @@ export class RackConsumer {
     this.#connections.set(life, connection)
     const frame = copyIn(cluster.memory, sliceRope(request, frameLengthBytes, request.length))
     const responding = life.broker.handle(frame, connection).catch(error => {
-      if (life.isServing) cluster.broken('request failed', `Fetch at node ${node}: ${inFull(error)}`)
+      if (life.isServing) cluster.broken('request failed', `Fetch at node ${node}: ${formatError(error)}`)
       return null
     })
     const response = await Promise.race([responding, cluster.sleep(responseMsMax)])

@@ -3,7 +3,7 @@
  * restore --all-nodes`). All nodes must run again, with everything that was acknowledged before the first backup. Only
  * the main topic's clients keep running between the backups, because only their oracle can be told what may be lost.
  */
-import type { Backups } from '../../backup/backups.ts'
+import type { BackupService } from '../../backup/backups.ts'
 import { leastLeaderEpoch } from '../../cluster/lives.ts'
 import { padded } from '../single/scenarios/backup.ts'
 import { startLimitMs } from './cluster.ts'
@@ -66,7 +66,7 @@ async function startLate(run: NodesRun): Promise<void> {
 }
 
 /** Returns the backup's files, or the reason why the node refused the backup. */
-export async function takeBackup(backups: Backups): Promise<Backup | string> {
+export async function takeBackup(backups: BackupService): Promise<Backup | string> {
   const moment = await backups.begin()
   if ('refusal' in moment) return moment.refusal
   const files = new Map<string, Buffer>()

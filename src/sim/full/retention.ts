@@ -3,7 +3,7 @@
  * records must be deleted eventually.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
-import { KafkaDoor, notIdempotent } from './door.ts'
+import { KafkaGateway, notIdempotent } from './door.ts'
 import { drawTopicConfigs } from './topics.ts'
 
 const topic = 'expiring'
@@ -13,7 +13,7 @@ const deletedLimitMs = 30_000
 
 export class Retention implements Feature {
   readonly #cluster: NodesCluster
-  readonly #door: KafkaDoor
+  readonly #door: KafkaGateway
   /** Acknowledged records that have not yet been seen deleted. A record's timestamp is no earlier than `sentMs`. */
   #kept: { readonly offset: number; readonly sentMs: number }[] = []
   #serial = 0
@@ -21,7 +21,7 @@ export class Retention implements Feature {
 
   constructor(cluster: NodesCluster) {
     this.#cluster = cluster
-    this.#door = new KafkaDoor(cluster, topic, 1)
+    this.#door = new KafkaGateway(cluster, topic, 1)
   }
 
   async begin(): Promise<void> {

@@ -1,19 +1,19 @@
 /** A second stateless cluster on the same bucket. Its nodes have the ids of the first one's, and neither cluster can reach the other. */
 import type { NodeId } from '../../base/ids.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import { Links } from '../../node/links.ts'
+import { InProcessLinks } from '../../node/links.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'
 import type { NodesCluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
 
 export class Rival implements Disposable {
   readonly machines: readonly Machine[]
-  readonly #links: Links
+  readonly #links: InProcessLinks
   #frozen: PromiseWithResolvers<void> | null = null
 
   constructor(cluster: NodesCluster, nodes: number) {
     const nodeIds = Array.from({ length: nodes }, (_, i) => (i + 1) as NodeId)
-    this.#links = new Links(nodeIds, cluster.links.carry, cluster.memory)
+    this.#links = new InProcessLinks(nodeIds, cluster.links.carry, cluster.memory)
     const connect = (isAlive?: () => boolean) => this.#held((cluster.bucket as SimulatedBucket).connect(isAlive))
     const own = { links: this.#links, bucket: { connect }, onEvent: () => {} }
     this.machines = nodeIds.map(nodeId => cluster.newMachine(nodeId, own))

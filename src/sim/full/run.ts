@@ -8,15 +8,15 @@ import { isQuorumComplete } from '../../engine/quorum.ts'
 import { type Clients, startClients } from '../cores/clients.ts'
 import { History, type HistoryEvent } from '../cores/history.ts'
 import { Oracle } from '../cores/oracle.ts'
-import { ArchiveOracle } from '../single/archive-oracle.ts'
+import { TieringOracle } from '../single/archive-oracle.ts'
 import type { RunReport } from '../single/simulation.ts'
 import { type Feature, NodesCluster, startLimitMs } from './cluster.ts'
-import { KafkaDoor } from './door.ts'
-import { Ends } from './ends.ts'
+import { KafkaGateway } from './door.ts'
+import { LatestOffsetChecker } from './ends.ts'
 import { Groups } from './groups.ts'
 import { Health } from './health.ts'
 import { HealthDeadline } from './health-deadline.ts'
-import type { Wishes } from './plan.ts'
+import type { ScenarioOptions } from './plan.ts'
 import { RackReading } from './rack-reading.ts'
 import { Retention } from './retention.ts'
 import { strictTopic } from './strict-topic.ts'
@@ -24,7 +24,7 @@ import { Table } from './table.ts'
 import { drawTopicConfigs } from './topics.ts'
 import { Transactions } from './transactions.ts'
 
-export interface NodesScenario extends Wishes {
+export interface NodesScenario extends ScenarioOptions {
   readonly name: string
   /** What the scenario demonstrates, in one sentence. */
   readonly title: string
@@ -52,18 +52,18 @@ export class NodesRun extends NodesCluster {
   readonly partitions = this.plan.partitions
   readonly #oracle = new Oracle({ copiesMin: 1 })
   readonly history = new History(event => this.#take(event))
-  readonly #door = new KafkaDoor(this, topicName, this.partitions)
+  readonly #door = new KafkaGateway(this, topicName, this.partitions)
   /** The number of history events of each type so far. */
   readonly #newest = new Map<HistoryEvent['type'], number>()
   readonly #features: readonly Feature[]
   #clients: Clients | null = null
   #told = 0
 
-  constructor(seed: number, wishes: Wishes = {}) {
+  constructor(seed: number, wishes: ScenarioOptions = {}) {
     super(seed, wishes)
     const { hasEverything = false, hasTransactions = hasEverything, hasTable = hasEverything } = wishes
     this.#features = [
-      ...(hasEverything ? [new Groups(this), new Retention(this), new Ends(this, this.#door)] : []),
+      ...(hasEverything ? [new Groups(this), new Retention(this), new LatestOffsetChecker(this, this.#door)] : []),
       ...(wishes.hasGroups === true ? [new Groups(this)] : []),
       ...(hasTransactions ? transactionalFeatures(this) : []),
       ...(hasTable ? [new Table(this)] : []),
@@ -121,10 +121,10 @@ export class NodesRun extends NodesCluster {
 
   #watchStore(): void {
     const { bucket, scheduler } = this
-    // `ArchiveOracle` assumes a single history of the metadata, so it does not run with stateless nodes.
+    // `TieringOracle` assumes a single history of the metadata, so it does not run with stateless nodes.
     if (bucket === null || this.plan.wishes.isStateless === true) return
     const newest = () => this.metadata
-    const oracle = new ArchiveOracle({
+    const oracle = new TieringOracle({
       bucket,
       scheduler,
       get process() {

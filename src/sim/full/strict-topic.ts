@@ -4,7 +4,7 @@
  * everything else keeps working.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
-import { KafkaDoor, notIdempotent } from './door.ts'
+import { KafkaGateway, notIdempotent } from './door.ts'
 
 const topic = 'strict'
 const pauseMs = 5
@@ -13,14 +13,14 @@ export function strictTopic(cluster: NodesCluster): Feature {
   return {
     async begin() {
       await cluster.createTopic(topic, 1, { 'min.insync.replicas': '3' })
-      writeStrictly(new KafkaDoor(cluster, topic, 1))
+      writeStrictly(new KafkaGateway(cluster, topic, 1))
     },
     async finish() {},
   }
 }
 
 /** Sends batches with acks=all or acks=1 until the run ends, without waiting for responses. */
-function writeStrictly(door: KafkaDoor): void {
+function writeStrictly(door: KafkaGateway): void {
   let serial = 0
   const send = () => {
     door.after(pauseMs, send)

@@ -4,11 +4,11 @@
  */
 import {
   CompactionOracle,
+  type CompactionOracleDeps,
   type CompactionPlan,
-  type TableGround,
   type TableLeader,
 } from '../single/compaction-oracle.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
 
 const topic = 'table'
@@ -101,7 +101,7 @@ export class Table implements Feature {
     })
   }
 
-  #ground(): TableGround {
+  #ground(): CompactionOracleDeps {
     const cluster = this.#cluster
     const sleep = (ms: number) => cluster.sleep(ms)
     return {
@@ -143,7 +143,7 @@ export class Table implements Feature {
               const answer = await Promise.race([late, (async () => ({ value: await request() }))()])
               return life.isOver ? null : answer
             } catch (error) {
-              if (!life.isOver) cluster.broken('rejected request', inFull(error))
+              if (!life.isOver) cluster.broken('rejected request', formatError(error))
               return null
             }
           }),

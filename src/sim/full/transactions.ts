@@ -7,9 +7,9 @@ import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { retriable } from '../../broker/records/produce-order.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { inFull } from '../single/world.ts'
+import { formatError } from '../single/world.ts'
 import { startClients } from '../transactions/clients.ts'
-import type { Ground, Identified, Server, Who } from '../transactions/ground.ts'
+import type { ProducerIdentity, ProducerIdResponse, Server, TransactionEnv } from '../transactions/ground.ts'
 import { inputTopic, outputTopic, TransactionWorkload } from '../transactions/workload.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
 import { answerMs, groupKeys, KafkaClient, noAnswer, transactionKeys } from './kafka-client.ts'
@@ -83,7 +83,7 @@ export class Transactions implements Feature {
   }
 }
 
-function groundAt(cluster: NodesCluster, isStopping: () => boolean): Ground {
+function groundAt(cluster: NodesCluster, isStopping: () => boolean): TransactionEnv {
   const { scheduler } = cluster
   const server = new KafkaServer(new KafkaClient(cluster))
   return {
@@ -103,7 +103,7 @@ function groundAt(cluster: NodesCluster, isStopping: () => boolean): Ground {
       try {
         return await cluster.unlessPaused(() => request(server))
       } catch (error) {
-        if (error !== noAnswer) cluster.broken('rejected request', `${what}: ${inFull(error)}`)
+        if (error !== noAnswer) cluster.broken('rejected request', `${what}: ${formatError(error)}`)
         return null
       }
     },
@@ -117,13 +117,13 @@ export class KafkaServer implements Server {
     this.#client = client
   }
 
-  async init(transactionalId: string, timeoutMs: number): Promise<Identified> {
+  async init(transactionalId: string, timeoutMs: number): Promise<ProducerIdResponse> {
     const request = { transactionalId, transactionTimeoutMs: timeoutMs }
     const answer = await this.#client.coordinator(transactionKeys, transactionalId, apis.initProducerId, 4, request)
     return { ...answer, error: kafkaErrorName(answer.errorCode) }
   }
 
-  async end({ transactionalId, self, version }: Who, committed: boolean): Promise<Identified> {
+  async end({ transactionalId, self, version }: ProducerIdentity, committed: boolean): Promise<ProducerIdResponse> {
     const request = { transactionalId, ...self, committed }
     const answer = await this.#client.coordinator(
       transactionKeys,
@@ -135,7 +135,7 @@ export class KafkaServer implements Server {
     return { ...answer, error: this.#checked('EndTxn', kafkaErrorName(answer.errorCode)) }
   }
 
-  async add({ transactionalId, self }: Who, topic: string, partition: number): Promise<KafkaErrorName> {
+  async add({ transactionalId, self }: ProducerIdentity, topic: string, partition: number): Promise<KafkaErrorName> {
     const answer = await this.#client.coordinator(transactionKeys, transactionalId, apis.addPartitionsToTxn, 3, {
       v3AndBelowTransactionalId: transactionalId,
       v3AndBelowProducerId: self.producerId,
@@ -146,13 +146,13 @@ export class KafkaServer implements Server {
     return this.#checked('AddPartitionsToTxn', kafkaErrorName(code))
   }
 
-  async addOffsets({ transactionalId, self }: Who, groupId: string): Promise<KafkaErrorName> {
+  async addOffsets({ transactionalId, self }: ProducerIdentity, groupId: string): Promise<KafkaErrorName> {
     const request = { transactionalId, ...self, groupId }
     const answer = await this.#client.coordinator(transactionKeys, transactionalId, apis.addOffsetsToTxn, 3, request)
     return kafkaErrorName(answer.errorCode)
   }
 
-  async produce({ transactionalId, version }: Who, topic: string, partition: number, batch: Buffer) {
+  async produce({ transactionalId, version }: ProducerIdentity, topic: string, partition: number, batch: Buffer) {
     const answer = await this.#client.leader(topic, partition, apis.produce, version === 2 ? 12 : 9, {
       transactionalId,
       acks: -1,
@@ -171,7 +171,11 @@ export class KafkaServer implements Server {
     return error
   }
 
-  async stage({ transactionalId, self, version }: Who, consumer: Parameters<Server['stage']>[1], offset: number) {
+  async stage(
+    { transactionalId, self, version }: ProducerIdentity,
+    consumer: Parameters<Server['stage']>[1],
+    offset: number,
+  ) {
     const { group: groupId, partition: partitionIndex, member } = consumer
     const partitions = [{ partitionIndex, committedOffset: offset, committedMetadata: null }]
     const answer = await this.#client.coordinator(groupKeys, groupId, apis.txnOffsetCommit, version === 2 ? 5 : 3, {

@@ -4,7 +4,7 @@ import { emptyRope, ropeOf } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { Ground } from './diskless/ground.ts'
+import { DisklessFixture } from './diskless/ground.ts'
 import { ZoneClient } from './relay/zone-client.ts'
 import { runNodes } from './run.ts'
 import { relayObjectsOf, zoneScenarios } from './scenarios/zones.ts'
@@ -13,7 +13,7 @@ const large = Buffer.alloc(300_000, 1)
 
 /** Three nodes in three zones; `t` has one diskless partition, and the client is in another zone than its writer. */
 async function site() {
-  const ground = await Ground.start({ taskIntervalMs: 5000 }, 4 << 20, { hasZones: true })
+  const ground = await DisklessFixture.start({ taskIntervalMs: 5000 }, 4 << 20, { hasZones: true })
   const { run } = ground
   await ground.createStored('t', 1)
   const writer = run.engines.find(engine => engine.topicByName('t')?.partitions[0]?.isReady)?.nodeId as number

@@ -4,7 +4,7 @@
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { producersBehind } from '../../chain/copies.ts'
+import { producersAfter } from '../../chain/copies.ts'
 import type { ChainRecord, RestoredSegment } from '../../chain/events.ts'
 import type { Batch } from '../../chain/messages.ts'
 import type { PartitionId } from '../../chain/segment.ts'
@@ -174,7 +174,7 @@ export function storeOf(segments: readonly HeldSegment[]): SegmentStore {
     producersAtEnd(segment, end, nowMs) {
       const held = heldOf(segments, segment)
       const batches = held?.batches.filter(batch => batch.end <= end) ?? []
-      return held === undefined ? null : producersBehind(held.producersAtBase, batches, nowMs)
+      return held === undefined ? null : producersAfter(held.producersAtBase, batches, nowMs)
     },
   }
 }

@@ -10,7 +10,7 @@ import type { ChainNode } from './chain-node.ts'
 import { type Promises, recordOf } from './chain-promises.ts'
 
 /** I8: two replicas of a segment agree on their common prefix, durable or not. */
-export function checkCopies(one: ChainNode, other: ChainNode): void {
+export function checkReplicasAgree(one: ChainNode, other: ChainNode): void {
   const copies = visibleOf(other.disk)
   for (const copy of visibleOf(one.disk)) {
     const twin = heldOf(copies, copy.segment)

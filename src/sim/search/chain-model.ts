@@ -11,14 +11,14 @@ import type { Peer } from '../../chain/messages.ts'
 import { ackQuorumOf, type Placement, unsealed } from '../../chain/segment.ts'
 import { resumeAfterRestart } from '../../cluster/chain-changes.ts'
 import { type ChainConfiguration, chainConfigurations, limitsOf } from './chain-configurations.ts'
-import { checkCopies, checkKept } from './chain-invariants.ts'
+import { checkKept, checkReplicasAgree } from './chain-invariants.ts'
 import {
   act,
   type ChainNode,
   createNode,
+  type Envelope,
   type NodeEvent,
   type NodeStep,
-  type Parcel,
   receive,
   settingsOf,
 } from './chain-node.ts'
@@ -37,7 +37,7 @@ const unchanged: ReadonlySet<string> = new Set([
   ...['batch', 'producersAtBase', 'boots', 'orphans', 'proposals', 'promised', 'ends', 'commits'],
 ])
 
-export function chainModel(configuration: ChainConfiguration): Model<ChainNode, Parcel, NodeEvent, Note, Promises> {
+export function chainModel(configuration: ChainConfiguration): Model<ChainNode, Envelope, NodeEvent, Note, Promises> {
   const { name, title, minInsync, flush, budgets, spares } = configuration
   const boots = Array.from({ length: configuration.nodes }, (_, index) => bootOf(index))
   const first = boots.filter(({ nodeId }) => !spares.includes(nodeId))
@@ -69,7 +69,7 @@ export function chainModel(configuration: ChainConfiguration): Model<ChainNode, 
     isUrgent: ({ isUrgent }) => isUrgent === true,
     observe: observed,
     project: node => projected(node, configuration),
-    checkPair: checkCopies,
+    checkPair: checkReplicasAgree,
     checkAll: checkKept,
     sights: chainSights,
     printNode: printChainNode,
@@ -82,12 +82,12 @@ export function chainModel(configuration: ChainConfiguration): Model<ChainNode, 
  * Whether the node's response to this message would repeat an earlier one. In configurations with crashes, a replica
  * may lose data and then respond differently.
  */
-function isRepeat({ budgets }: ChainConfiguration, node: ChainNode, parcel: Parcel): boolean {
+function isRepeat({ budgets }: ChainConfiguration, node: ChainNode, parcel: Envelope): boolean {
   const isStable = budgets.crashes + budgets.wipes === 0
   return isOver(node, parcel) || (isStable && isHeld(node, parcel))
 }
 
-function receiveOnce(configuration: ChainConfiguration, node: ChainNode, parcel: Parcel): NodeStep | null {
+function receiveOnce(configuration: ChainConfiguration, node: ChainNode, parcel: Envelope): NodeStep | null {
   const asks = parcel.message.type === 'read' || parcel.message.type === 'summary'
   const repeats = isRepeat(configuration, node, parcel) || (asks && isRefused(node, parcel))
   const next = receive(node, parcel)

@@ -100,7 +100,7 @@ export interface ChainNode {
 }
 
 /** A message in flight, with the sender's identity as its connection reports it. */
-export interface Parcel {
+export interface Envelope {
   readonly to: NodeId
   readonly from: Peer
   readonly message: ChainMessage
@@ -143,14 +143,14 @@ type Happening =
 
 export interface NodeStep {
   readonly node: ChainNode
-  readonly sends: readonly Parcel[]
+  readonly sends: readonly Envelope[]
   readonly notes: readonly Note[]
 }
 
 /** The context of one step of a node. */
-interface Turn {
+interface StepContext {
   node: ChainNode
-  readonly sends: Parcel[]
+  readonly sends: Envelope[]
   readonly notes: Note[]
   /** Whether a produce was definitely rejected, so that its record was stored nowhere. */
   isRefused: boolean
@@ -166,7 +166,7 @@ export function createNode(peer: Peer, record: Partition, settings: ChainSetting
 
 /** Applies an event to a node. Returns null if the event has no effect. */
 export function act(node: ChainNode, event: NodeEvent): NodeStep | null {
-  const turn: Turn = { node, sends: [], notes: [], isRefused: false }
+  const turn: StepContext = { node, sends: [], notes: [], isRefused: false }
   switch (event.do) {
     case 'produce':
       return produce(turn, event.crc)
@@ -206,14 +206,14 @@ export function act(node: ChainNode, event: NodeEvent): NodeStep | null {
   }
 }
 
-export function receive(node: ChainNode, { from, message }: Parcel): NodeStep | null {
+export function receive(node: ChainNode, { from, message }: Envelope): NodeStep | null {
   return stepped({ node, sends: [], notes: [], isRefused: false }, { type: 'message', from, message })
 }
 
 // ── events at a node
 
 /** Returns null if the record is rejected immediately, which is equivalent to never producing it. */
-function produce(turn: Turn, crc: number): NodeStep | null {
+function produce(turn: StepContext, crc: number): NodeStep | null {
   const batch: NewBatch = {
     records: 1,
     bytes: 1,
@@ -229,14 +229,14 @@ function produce(turn: Turn, crc: number): NodeStep | null {
   return turn.isRefused ? null : next
 }
 
-function sync(turn: Turn): NodeStep | null {
+function sync(turn: StepContext): NodeStep | null {
   const { node } = turn
   const { write } = node.disk.pending.at(-1) as PendingWrite
   turn.node = { ...node, disk: synced(node.disk) }
   return stepped(turn, { type: 'durable', write })
 }
 
-function load(turn: Turn): NodeStep {
+function load(turn: StepContext): NodeStep {
   turn.node = { ...turn.node, memory: 'warm' }
   for (const { segment } of visibleOf(turn.node.disk)) stepped(turn, { type: 'loaded', segment })
   return turn
@@ -246,28 +246,28 @@ function load(turn: Turn): NodeStep {
  * Delivers a controller order and charges its budget. Returns null if the core ignores it, which is equivalent to never
  * sending it.
  */
-function spending(turn: Turn, of: 'rolls' | 'recoveries', event: ChainEvent): NodeStep | null {
+function spending(turn: StepContext, of: 'rolls' | 'recoveries', event: ChainEvent): NodeStep | null {
   turn.notes.push({ note: 'spend', of })
   const before = canonicalText(turn.node.chain)
   const next = stepped(turn, event)
   return canonicalText(turn.node.chain) === before ? null : next
 }
 
-function decided(turn: Turn, proposal: number, { outcome, note }: Decision): NodeStep {
+function decided(turn: StepContext, proposal: number, { outcome, note }: Decision): NodeStep {
   const { node } = turn
   const proposals = node.proposals.map(each => (each.proposal === proposal ? { ...each, outcome } : each))
   turn.node = { ...node, proposals }
   return withNote(turn, note)
 }
 
-function withNote({ node }: Turn, note: Note | null): NodeStep {
+function withNote({ node }: StepContext, note: Note | null): NodeStep {
   return { node, sends: [], notes: note === null ? [] : [note] }
 }
 
 /**
  * Delivers a proposal's outcome to the proposer, once. If the outcome is reported as unknown, the proposer may retry.
  */
-function answered(turn: Turn, proposal: number, isKnown: boolean): NodeStep | null {
+function answered(turn: StepContext, proposal: number, isKnown: boolean): NodeStep | null {
   const { node } = turn
   const asked = node.proposals.find(each => each.proposal === proposal) as Proposal
   const outcome: ProposalOutcome = isKnown && asked.outcome !== null ? asked.outcome : { kind: 'unknown' }
@@ -280,7 +280,7 @@ function answered(turn: Turn, proposal: number, isKnown: boolean): NodeStep | nu
 }
 
 /** A crash loses what is not durable. Earlier messages and proposals stay in flight. */
-function crash({ node }: Turn, how: Extract<Happening, { do: 'crash' }>['how']): NodeStep {
+function crash({ node }: StepContext, how: Extract<Happening, { do: 'crash' }>['how']): NodeStep {
   const { settings, peer, disk, lost } = node
   const isWipe = how === 'wiped'
   const undecided = node.proposals.filter(({ outcome }) => outcome === null)
@@ -309,14 +309,14 @@ function booted(node: ChainNode, record: Partition): NodeStep {
   const { peer, disk, settings } = node
   const mayHaveLost = record.config.flush === 'relaxed' && peer.incarnation > 1
   const chain = createChain({ self: peer, settings, restored: restoredOf(disk), mayHaveLost })
-  const turn: Turn = { node: { ...node, chain, record }, sends: [], notes: [], isRefused: false }
+  const turn: StepContext = { node: { ...node, chain, record }, sends: [], notes: [], isRefused: false }
   return stepped(turn, { type: 'metadata', partition, record }) as NodeStep
 }
 
 // ── effects of the core
 
 /** Passes an event to the core and performs the resulting effects. */
-function stepped(turn: Turn, event: ChainEvent): NodeStep | null {
+function stepped(turn: StepContext, event: ChainEvent): NodeStep | null {
   const { node } = turn
   const { chain } = node
   if (chain === null) return null
@@ -332,7 +332,7 @@ function stepped(turn: Turn, event: ChainEvent): NodeStep | null {
   return turn
 }
 
-function perform(turn: Turn, effect: ChainEffect): void {
+function perform(turn: StepContext, effect: ChainEffect): void {
   const { node } = turn
   switch (effect.do) {
     case 'write':
@@ -387,7 +387,7 @@ function withProposal(proposals: readonly Proposal[], proposal: number, command:
   return proposals.map(each => (each === known ? { ...known, isAwaited: true } : each))
 }
 
-function answer(turn: Turn, { token, result }: Extract<ChainEffect, { do: 'answer' }>): void {
+function answer(turn: StepContext, { token, result }: Extract<ChainEffect, { do: 'answer' }>): void {
   const { node, notes } = turn
   turn.isRefused = !result.ok && result.isDefinite
   if (!result.ok) return
@@ -413,7 +413,7 @@ function promisedBy(chain: Chain): PromisedByNode {
   return { commits, readable: highWatermark(chain, partition) }
 }
 
-function notePromises({ node, notes }: Turn, before: PromisedByNode, after: PromisedByNode): void {
+function notePromises({ node, notes }: StepContext, before: PromisedByNode, after: PromisedByNode): void {
   for (const [segment, commit] of after.commits) {
     if (commit > (before.commits.get(segment) ?? -1)) notes.push({ note: 'commit', segment, commit })
   }

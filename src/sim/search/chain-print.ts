@@ -3,7 +3,7 @@ import type { ChainCommand } from '../../chain/events.ts'
 import type { ChainMessage } from '../../chain/messages.ts'
 import type { Partition } from '../../chain/segment.ts'
 import { endOf, type HeldSegment } from './chain-disk.ts'
-import type { ChainNode, NodeEvent, Parcel } from './chain-node.ts'
+import type { ChainNode, Envelope, NodeEvent } from './chain-node.ts'
 
 export function printChainNode({ peer, chain, disk, record, proposals }: ChainNode): string {
   const who = `node ${peer.nodeId} boot ${peer.incarnation}${chain === null ? ' (down)' : ''}`
@@ -19,7 +19,7 @@ const printHeld = (held: HeldSegment) =>
 export const printRecord = ({ version, chain }: Partition): string =>
   `v${version} ${chain.map(each => `s${each.id}[${each.base},${each.end ?? ''})${each.state} w${each.writer} e${each.writeEpoch} r${each.recoveryEpoch ?? '-'}`).join(' ')}`
 
-export function printParcel({ from, to, message }: Parcel): string {
+export function printParcel({ from, to, message }: Envelope): string {
   return `${from.nodeId}→${to} ${printChainMessage(message)}`
 }
 

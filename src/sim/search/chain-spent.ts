@@ -6,7 +6,7 @@
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { ChainMessage } from '../../chain/messages.ts'
 import type { Chain } from '../../chain/state.ts'
-import type { ChainNode, Parcel } from './chain-node.ts'
+import type { ChainNode, Envelope } from './chain-node.ts'
 
 type MessageOf<Type extends ChainMessage['type']> = Extract<ChainMessage, { readonly type: Type }>
 
@@ -14,7 +14,7 @@ type MessageOf<Type extends ChainMessage['type']> = Extract<ChainMessage, { read
  * Whether the message is for a role (writer or recoverer) that has ended at the receiver, or that already knows its
  * contents. A role never returns, because its epoch is used up.
  */
-export function isOver({ chain }: ChainNode, { from, message }: Parcel): boolean {
+export function isOver({ chain }: ChainNode, { from, message }: Envelope): boolean {
   if (chain === null) return false
   switch (message.type) {
     case 'ack':
@@ -39,7 +39,7 @@ export function isOver({ chain }: ChainNode, { from, message }: Parcel): boolean
 }
 
 /** Whether the receiving replica already holds everything in the message durably. */
-export function isHeld({ chain }: ChainNode, { message }: Parcel): boolean {
+export function isHeld({ chain }: ChainNode, { message }: Envelope): boolean {
   if (chain === null) return false
   switch (message.type) {
     case 'append':
@@ -62,7 +62,7 @@ export function isHeld({ chain }: ChainNode, { message }: Parcel): boolean {
  * Whether the receiver rejects the message, because it is fenced with a higher epoch or knows that the segment is
  * sealed. A recoverer's requests about a sealed segment can only lead to a command that is refused.
  */
-export function isRefused(node: ChainNode, { message }: Parcel): boolean {
+export function isRefused(node: ChainNode, { message }: Envelope): boolean {
   switch (message.type) {
     case 'append':
     case 'recoveryAppend':

@@ -10,9 +10,9 @@ import {
   completeWrite,
   type RaftNode,
   type RaftNote,
+  type StepContext,
   settled,
-  startTurn,
-  type Turn,
+  startStep,
   take,
   waitForTimer,
 } from './raft-node.ts'
@@ -55,7 +55,7 @@ export function nodeOf({ nodes }: RaftCluster, id: number): RaftNode {
   return node
 }
 
-function run(cluster: RaftCluster, node: RaftNode, first: (turn: Turn) => void): void {
+function run(cluster: RaftCluster, node: RaftNode, first: (turn: StepContext) => void): void {
   const messages = stepOf(cluster, node, first)
   cluster.undelivered = []
   for (let count = 0; messages.length > 0; count++) {
@@ -71,8 +71,8 @@ function run(cluster: RaftCluster, node: RaftNode, first: (turn: Turn) => void):
   }
 }
 
-function stepOf({ notes, cutOff }: RaftCluster, node: RaftNode, work: (turn: Turn) => void): Message[] {
-  const turn = startTurn(node)
+function stepOf({ notes, cutOff }: RaftCluster, node: RaftNode, work: (turn: StepContext) => void): Message[] {
+  const turn = startStep(node)
   work(turn)
   while (node.pending.length > 0) completeWrite(turn)
   settled(node)

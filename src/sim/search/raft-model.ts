@@ -21,14 +21,14 @@ import {
   memberOf,
   type RaftNode,
   type RaftNote,
+  type StepContext,
   seatsOf,
   seatsOfWord,
   settings,
   settled,
   snapshotData,
   startNode,
-  startTurn,
-  type Turn,
+  startStep,
   take,
   votersOf,
   waitForTimer,
@@ -187,10 +187,10 @@ type RaftStep = Step<RaftNode, Message, RaftNote> & { readonly sends: readonly M
 function turn(
   { lateWriters }: RaftConfiguration,
   node: RaftNode,
-  run: (turn: Turn) => void,
+  run: (turn: StepContext) => void,
   notes: readonly RaftNote[] = [],
 ): RaftStep {
-  const at = startTurn(node)
+  const at = startStep(node)
   run(at)
   const isLate = lateWriters?.includes(node.core.self.nodeId) ?? true
   while (!isLate && node.pending.length > 0) completeWrite(at)
@@ -271,7 +271,8 @@ function isRefusal(message: Message): boolean {
 }
 
 function act(configuration: RaftConfiguration, node: RaftNode, event: RaftModelEvent): RaftStep | null {
-  const step = (run: (turn: Turn) => void, notes: readonly RaftNote[] = spend) => turn(configuration, node, run, notes)
+  const step = (run: (turn: StepContext) => void, notes: readonly RaftNote[] = spend) =>
+    turn(configuration, node, run, notes)
   const spend: RaftNote[] = [{ kind: 'spent', budget: event.kind }]
   switch (event.kind) {
     case 'complete':
@@ -307,7 +308,7 @@ function act(configuration: RaftConfiguration, node: RaftNode, event: RaftModelE
 const otherDisk = ({ nodeId, diskId }: Member): Member => ({ nodeId, diskId: `${diskId}x` as Member['diskId'] })
 
 /** Starts an election in which all pre-votes are granted before anything else happens. */
-function campaignAtOnce(at: Turn): void {
+function campaignAtOnce(at: StepContext): void {
   const { core } = at.node
   waitForTimer(at)
   at.sends.length = 0
@@ -321,7 +322,7 @@ function campaignAtOnce(at: Turn): void {
 }
 
 /** Ticks a leader, without any responses, until it steps down. */
-function loseQuorum(at: Turn): void {
+function loseQuorum(at: StepContext): void {
   for (let ticks = 0; ticks <= settings.electionTicks && at.node.core.role === 'leader'; ticks++) {
     take(at, { type: 'tick', electionTicks: settings.electionTicks * 2 - 1 })
   }

@@ -56,7 +56,7 @@ export type RaftNote =
   | { readonly kind: 'read'; readonly token: number; readonly index: LogIndex }
 
 /** The context of one step of a node. */
-export interface Turn {
+export interface StepContext {
   readonly node: RaftNode
   readonly sends: Message[]
   readonly notes: RaftNote[]
@@ -127,12 +127,12 @@ export function crashAndRestart(node: RaftNode, writesKept: number): RaftNode {
   return startNode(node.core.self, node.initialMembership, disk)
 }
 
-export function startTurn(node: RaftNode): Turn {
+export function startStep(node: RaftNode): StepContext {
   return { node, sends: [], notes: [] }
 }
 
 /** Passes an event to the core and performs the resulting effects. */
-export function take(turn: Turn, event: RaftEvent): void {
+export function take(turn: StepContext, event: RaftEvent): void {
   const { node } = turn
   const before = { commit: node.core.commit, isLeader: node.core.role === 'leader', term: node.core.term }
   for (const effect of step(node.core, event)) perform(turn, effect)
@@ -146,7 +146,7 @@ export function take(turn: Turn, event: RaftEvent): void {
 }
 
 /** The oldest pending write becomes durable. */
-export function completeWrite(turn: Turn): void {
+export function completeWrite(turn: StepContext): void {
   const { node } = turn
   const [write, ...rest] = node.pending
   invariant(write !== undefined, 'only a pending write becomes durable')
@@ -159,7 +159,7 @@ export function completeWrite(turn: Turn): void {
 }
 
 /** Ticks until the core changes its role or term, or sends a message. */
-export function waitForTimer(turn: Turn): void {
+export function waitForTimer(turn: StepContext): void {
   for (let ticks = 0; ticks <= electionTicks; ticks++) {
     const { role, term } = turn.node.core
     const { length } = turn.sends
@@ -201,7 +201,7 @@ export function settled(node: RaftNode): RaftNode {
   return node
 }
 
-function perform(turn: Turn, effect: Effect): void {
+function perform(turn: StepContext, effect: Effect): void {
   const { node } = turn
   switch (effect.do) {
     case 'persist':
@@ -243,7 +243,7 @@ const lastWrite = ({ pending, core }: RaftNode) => pending.at(-1)?.write ?? core
  * Sends a message, and checks that a vote, for the node itself or another, is durable first. With the check in
  * `written`, this ensures one vote per term and disk, whatever happens in between.
  */
-function release({ node, sends }: Turn, message: Message): void {
+function release({ node, sends }: StepContext, message: Message): void {
   const candidate = message.type === 'vote' ? node.core.self : message.to
   if (message.type === 'vote' || (message.type === 'voteReply' && message.isGranted)) {
     const { term, votedFor } = node.disk.hardState
@@ -252,7 +252,7 @@ function release({ node, sends }: Turn, message: Message): void {
   sends.push(message)
 }
 
-function apply(turn: Turn, entries: readonly RaftEntry[]): void {
+function apply(turn: StepContext, entries: readonly RaftEntry[]): void {
   const { node } = turn
   for (const entry of entries) {
     invariant(entry.index === node.applied.length + 1, 'every entry is applied once, in order')
@@ -267,7 +267,7 @@ function apply(turn: Turn, entries: readonly RaftEntry[]): void {
   take(turn, { type: 'applied', index: node.applied.length as LogIndex, checksum: null })
 }
 
-function noteCommit(turn: Turn, before: number): void {
+function noteCommit(turn: StepContext, before: number): void {
   const { core } = turn.node
   const log = wordsOfLog(turn.node)
   invariant(core.commit <= log.length, 'a member knows what it calls committed')

@@ -4,7 +4,7 @@ import type { StoredBatch } from './batches.ts'
 import type { Partition, TopicPlan, Workload } from './workload.ts'
 import type { Process } from './world.ts'
 
-export interface AdminHabits {
+export interface AdminOptions {
   readonly trims: boolean
   readonly deletesTopics: boolean
   /** Whether it adds partitions to topics, and changes topic configs that do not affect the checker. */
@@ -12,7 +12,7 @@ export interface AdminHabits {
   readonly clockJumpsMs: number
 }
 
-export async function administrator(workload: Workload, prng: Prng, habits: AdminHabits): Promise<void> {
+export async function administrator(workload: Workload, prng: Prng, habits: AdminOptions): Promise<void> {
   while (!workload.stopping) {
     await workload.world.sleep(prng.between(20, 300))
     const process = await workload.admitted()

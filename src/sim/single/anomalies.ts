@@ -25,7 +25,7 @@ export const anomalyKinds = [
 export type AnomalyKind = (typeof anomalyKinds)[number] | GroupAnomalyKind
 
 /** State that the oracles of all partitions share. */
-export interface Surroundings {
+export interface SharedCheckState {
   /** The latest time that any wall clock has shown. */
   maxWallMs: number
   rotten: boolean

@@ -13,18 +13,18 @@
  */
 
 import { ropeOf } from '../../base/rope.ts'
-import { archivedEnd, isArchived, isGivenUp, isStored, partitionKey, type Segment } from '../../chain/segment.ts'
+import { archivedEnd, isArchived, isDiskless, isGivenUp, partitionKey, type Segment } from '../../chain/segment.ts'
 import { diskless } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import { parseMetadataKey, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import { decodeCommands, parseLogKey } from '../../objects/metadata-log.ts'
-import { decodeClusterCopy } from '../../objects/metadata-snapshot.ts'
+import { decodeClusterSnapshot } from '../../objects/metadata-snapshot.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'
 import type { Scheduler } from '../testing/scheduler.ts'
 
 /** What the oracle needs from a simulation of one node or of a cluster. */
-export interface ArchiveGround {
+export interface TieringOracleDeps {
   readonly bucket: SimulatedBucket | null
   readonly scheduler: Scheduler
   /** Null while no metadata is available. */
@@ -45,10 +45,10 @@ export interface ObjectOfRecord {
   readonly isOnDisk: boolean
 }
 
-export class ArchiveOracle {
+export class TieringOracle {
   /** The metadata from which another node was restored while this node keeps running. A1 must hold for it too. */
   heir: Metadata | null = null
-  readonly #world: ArchiveGround
+  readonly #world: TieringOracleDeps
   /** The end of the uploaded range, by segment id. */
   readonly #covered = new Map<number, number>()
   /** The version of each topic at the previous check. */
@@ -57,7 +57,7 @@ export class ArchiveOracle {
   #newestKey = ''
   #newest: Metadata | null = null
 
-  constructor(world: ArchiveGround) {
+  constructor(world: TieringOracleDeps) {
     this.#world = world
   }
 
@@ -106,7 +106,7 @@ export class ArchiveOracle {
         !isGivenUp(segment) &&
         // A segment with `tidelog.flush=store` may lose its cache copy at any time. The journal holds its records until
         // a trim is stored.
-        !isStored(segment) &&
+        !isDiskless(segment) &&
         !this.#restored.has(segment.id)
       if (isReleased) this.#checkReleased(named, newest)
     }
@@ -120,7 +120,7 @@ export class ArchiveOracle {
   #mayHaveLeft({ topics }: Metadata, { segment, partition }: Named): boolean {
     const topic = [...topics.values()].find(({ id }) => partition.startsWith(id))
     const isTiered = topic?.configs.get('remote.storage.enable')
-    if (topic === undefined || isTiered === undefined || isStored(segment)) return false
+    if (topic === undefined || isTiered === undefined || isDiskless(segment)) return false
     const wasDisabled = isTiered === 'false' || topic.version !== this.#topicVersions.get(topic.id)
     return wasDisabled && (segment.complete?.length ?? 0) >= segment.ackQuorum
   }
@@ -203,7 +203,7 @@ export class ArchiveOracle {
     if (key !== this.#newestKey) {
       this.#newestKey = key
       const bytes = ropeOf(objects.get(key)?.bytes ?? Buffer.alloc(0))
-      this.#newest = decodeMetadata(decodeClusterCopy(bytes, key, key.slice(0, key.indexOf('/'))).saved.state)
+      this.#newest = decodeMetadata(decodeClusterSnapshot(bytes, key, key.slice(0, key.indexOf('/'))).saved.state)
     }
     this.#applyLog(this.#newest as Metadata)
     return this.#newest

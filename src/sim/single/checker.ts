@@ -4,7 +4,7 @@
  */
 import { invariant } from '../../base/invariant.ts'
 import { virtualEpochMs } from '../testing/clock.ts'
-import type { AnomalyKind, Surroundings } from './anomalies.ts'
+import type { AnomalyKind, SharedCheckState } from './anomalies.ts'
 import { GroupOracle } from './group-oracle.ts'
 import { type HistoryEvent, isDefinite, type PartitionKey } from './history.ts'
 import { PartitionOracle, type Reading } from './partition-oracle.ts'
@@ -22,7 +22,7 @@ export function check(history: readonly HistoryEvent[]): Anomaly[] {
   const anomalies: Anomaly[] = []
   let nowMs = 0
   let jumpsMs = 0
-  const around: Surroundings = {
+  const around: SharedCheckState = {
     maxWallMs: virtualEpochMs,
     rotten: false,
     damageReported: false,

@@ -37,7 +37,7 @@ export interface TableLeader {
 }
 
 /** What the oracle needs from its simulation, which is a repeatedly restarted node or a cluster. */
-export interface TableGround {
+export interface CompactionOracleDeps {
   /** Whether there are other nodes. One of them may temporarily hold the only complete replica of a segment. */
   readonly hasOthers: boolean
   readonly wallMs: number
@@ -67,7 +67,7 @@ const readBytesMax = 2000
 const lateMs = 50
 
 export class CompactionOracle {
-  readonly #ground: TableGround
+  readonly #ground: CompactionOracleDeps
   readonly #plan: CompactionPlan
   readonly #sent: Sent[] = []
   /**
@@ -78,7 +78,7 @@ export class CompactionOracle {
   #era = 0
   isStopping = false
 
-  constructor(ground: TableGround, plan: CompactionPlan) {
+  constructor(ground: CompactionOracleDeps, plan: CompactionPlan) {
     this.#ground = ground
     this.#plan = plan
   }

@@ -3,12 +3,12 @@
  * without joining a group.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { JoinAnswer } from '../../coordinator/groups/model/requests.ts'
-import { type Committer, type GroupGround, type GroupProcess, type GroupWorkload, noMember } from './group-workload.ts'
+import type { JoinResult } from '../../coordinator/groups/model/requests.ts'
+import { type Committer, type GroupContext, type GroupProcess, type GroupWorkload, noMember } from './group-workload.ts'
 
 /** Runs one member of a group, across node restarts and generations. */
 export async function groupMember(
-  groups: GroupWorkload<GroupGround>,
+  groups: GroupWorkload<GroupContext>,
   prng: Prng,
   group: string,
   clientId: string,
@@ -47,11 +47,11 @@ export async function groupMember(
  * again.
  */
 async function takeAssignment(
-  groups: GroupWorkload<GroupGround>,
+  groups: GroupWorkload<GroupContext>,
   process: GroupProcess,
   group: string,
   { generation, memberId, instanceId }: Committer,
-  { members }: JoinAnswer,
+  { members }: JoinResult,
 ): Promise<readonly number[] | null> {
   const shares = members.map((member, index) => {
     const all = Array.from({ length: groups.plan.partitions }, (_, partition) => partition)
@@ -72,7 +72,7 @@ async function takeAssignment(
  * rounds has passed.
  */
 async function work(
-  groups: GroupWorkload<GroupGround>,
+  groups: GroupWorkload<GroupContext>,
   prng: Prng,
   process: GroupProcess,
   group: string,
@@ -118,7 +118,7 @@ function someOf(prng: Prng, partitions: readonly number[]): number[] {
  * A client without group membership. It commits and fetches offsets, and occasionally deletes its group or one offset.
  * It has one request in flight at a time.
  */
-export async function simpleCommitter(groups: GroupWorkload<GroupGround>, prng: Prng, group: string): Promise<void> {
+export async function simpleCommitter(groups: GroupWorkload<GroupContext>, prng: Prng, group: string): Promise<void> {
   const { plan, world } = groups
   const partitions = Array.from({ length: plan.partitions }, (_, partition) => partition)
   while (groups.isWanted) {
@@ -135,7 +135,7 @@ export async function simpleCommitter(groups: GroupWorkload<GroupGround>, prng: 
 }
 
 /** Repeatedly deletes and recreates the topic that the groups consume. */
-export async function topicReplacer(groups: GroupWorkload<GroupGround>, prng: Prng): Promise<void> {
+export async function topicReplacer(groups: GroupWorkload<GroupContext>, prng: Prng): Promise<void> {
   while (groups.isWanted) {
     await groups.world.sleep(prng.between(50, 600))
     if (groups.isWanted) await groups.replaceTopic()

@@ -3,7 +3,7 @@
  * received.
  */
 import { invariant } from '../../base/invariant.ts'
-import type { Surroundings } from './anomalies.ts'
+import type { SharedCheckState } from './anomalies.ts'
 import { type CommittedNumber, type GroupHappening, refusesCommit } from './group-history.ts'
 
 /** After these errors, a deletion may still have been executed. */
@@ -32,7 +32,7 @@ interface Ask {
   >
 }
 
-type Around = Pick<Surroundings, 'damageReported' | 'syncFailed' | 'report'>
+type Around = Pick<SharedCheckState, 'damageReported' | 'syncFailed' | 'report'>
 type Committing = Extract<GroupHappening, { type: 'committing' }>
 type Going = Extract<GroupHappening, { type: 'offsets going' }>
 
@@ -251,7 +251,7 @@ export class GroupOracle {
     return position
   }
 
-  #report(kind: Parameters<Surroundings['report']>[0], text: string): void {
+  #report(kind: Parameters<SharedCheckState['report']>[0], text: string): void {
     this.#around.report(kind, text)
   }
 }

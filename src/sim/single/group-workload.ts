@@ -6,15 +6,15 @@
 import { noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
 import type {
   DescribedGroup,
-  JoinAnswer,
   JoinRequest,
-  SyncAnswer,
+  JoinResult,
   SyncRequest,
+  SyncResult,
 } from '../../coordinator/groups/model/requests.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { CommittedNumber, GroupHappening } from './group-history.ts'
 import type { Workload } from './workload.ts'
-import { type Answer, inFull, type Node } from './world.ts'
+import { type Answer, formatError, type Node } from './world.ts'
 
 /** The topic that the groups subscribe to. No records are produced to it. */
 export const consumedTopic = 'consumed'
@@ -53,7 +53,7 @@ export interface GroupProcess {
 }
 
 /** What the clients need from their simulation, which is a repeatedly restarted node or a cluster. */
-export interface GroupGround {
+export interface GroupContext {
   readonly stopping: boolean
   readonly doorsOpen: boolean
   /** Requests without a response so far, by number. */
@@ -69,7 +69,7 @@ export interface GroupGround {
   }
 }
 
-export class GroupWorkload<G extends GroupGround = Workload> {
+export class GroupWorkload<G extends GroupContext = Workload> {
   readonly workload: G
   readonly plan: GroupsPlan
   readonly groups = new Set<string>()
@@ -132,7 +132,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     return this.#ask('find', group, process, () => process.node.groups.find(group))
   }
 
-  async join(process: GroupProcess, group: string, memberId: string, clientId: string): Promise<JoinAnswer | null> {
+  async join(process: GroupProcess, group: string, memberId: string, clientId: string): Promise<JoinResult | null> {
     this.groups.add(group)
     const request: JoinRequest = {
       groupId: group,
@@ -153,7 +153,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
     return answer
   }
 
-  async sync(process: GroupProcess, request: SyncRequest): Promise<SyncAnswer | null> {
+  async sync(process: GroupProcess, request: SyncRequest): Promise<SyncResult | null> {
     const answer = await this.#ask('sync', request.groupId, process, () => process.node.groups.sync(request))
     if (answer !== null) this.world.count(`sync: ${answer.error}`)
     return answer
@@ -263,7 +263,7 @@ export class GroupWorkload<G extends GroupGround = Workload> {
       this.world.count(`rejected: ${what} ${code ?? answer.error.name}`)
       // With these codes the node is about to stop, and reports the reason itself.
       if (code !== 'CLOSED' && code !== 'DISK_FAILED') {
-        this.world.broken('rejected request', `${what}: ${inFull(answer.error)}`)
+        this.world.broken('rejected request', `${what}: ${formatError(answer.error)}`)
       }
     }
     return null

@@ -188,8 +188,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/partition-flush.ts',
-      'this.#log.store.journal.append(new CheckpointNote(copy, touched, { aborted, durable }))',
-      'durable()\n    this.#log.options.writes.tell()\n    this.#log.store.journal.append(new CheckpointNote(copy, touched, { aborted }))',
+      'this.#log.store.journal.append(new CheckpointJournalEntry(copy, touched, { aborted, durable }))',
+      'durable()\n    this.#log.options.writes.tell()\n    this.#log.store.journal.append(new CheckpointJournalEntry(copy, touched, { aborted }))',
     ),
   },
   {

@@ -5,25 +5,25 @@
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { AclAccess } from '../../broker/access/acl-authorizer.ts'
+import { AclAuthorizer } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
-import { Door, type DoorParts } from '../../broker/gateway/gateway.ts'
+import { Gateway, type GatewayDeps } from '../../broker/gateway/gateway.ts'
 import { LocalRouting } from '../../broker/gateway/local-routing.ts'
 import { NodeQueues } from '../../broker/queues/node-queues.ts'
 import { FetchSessions } from '../../broker/records/fetch-sessions.ts'
-import { FetchWaits } from '../../broker/records/fetch-waits.ts'
+import { DelayedFetches } from '../../broker/records/fetch-waits.ts'
 import { ProduceOrders } from '../../broker/records/produce-order.ts'
 import { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
-import { ReadReferrals } from '../../broker/request/nearest-replica.ts'
-import { TopicMaker } from '../../broker/request/topic-creation.ts'
-import { TextDoor } from '../../broker/text/text-service.ts'
+import { ReadReplicaSelector } from '../../broker/request/nearest-replica.ts'
+import { TopicCreator } from '../../broker/request/topic-creation.ts'
+import { TextService } from '../../broker/text/text-service.ts'
 import { compactionSettings } from '../../config/compaction-settings.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
-import { AskingVerifier } from '../../coordinator/transactions/coordinator-verifier.ts'
-import { LeftOpen } from '../../coordinator/transactions/dangling-transactions.ts'
+import { CoordinatorVerifier } from '../../coordinator/transactions/coordinator-verifier.ts'
+import { DanglingTransactions } from '../../coordinator/transactions/dangling-transactions.ts'
 import { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import { Engine } from '../../engine/engine.ts'
@@ -37,7 +37,7 @@ import { compactionInPlace } from '../../log/compaction/round-work.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'
 import { restoreEmptyDisk } from './restoring.ts'
 import type { NodeTuning } from './tuning.ts'
-import type { NodeParts, OpenNode } from './world.ts'
+import type { NodeDeps, OpenNode } from './world.ts'
 
 const dayMs = 86_400_000
 const defaults = brokerConfigs()
@@ -46,7 +46,14 @@ export function openEngine(tuning: NodeTuning): OpenNode {
   return async ({ disk, clock, random, store, acceptsDataLoss, onFailure, onReport }) => {
     if (store !== null) await restoreEmptyDisk({ store, disk, clock, random })
     const engine = await Engine.open(
-      { disk, clock, random, compute: takingTime(clock, random), store, storeUrl: store === null ? '' : 'simulated' },
+      {
+        disk,
+        clock,
+        random,
+        compute: simulatedCompute(clock, random),
+        store,
+        storeUrl: store === null ? '' : 'simulated',
+      },
       settingsOf(tuning, acceptsDataLoss),
       {
         report: onReport,
@@ -88,10 +95,10 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       onReport: what => onReport({ event: what.includes('are lost') ? 'damage' : 'groups' }),
       onFatal: error => onFailure(error as Error),
     })
-    const coordinator = new AskingVerifier({ nodeId: engine.nodeId, clock, transactions, forwarder: null })
+    const coordinator = new CoordinatorVerifier({ nodeId: engine.nodeId, clock, transactions, forwarder: null })
     const verifier = fromAfar(coordinator, clock, random)
     const appends = new TransactionalAppends({ verifier, markers, clock, storage: engine })
-    const leftOpen = new LeftOpen({
+    const leftOpen = new DanglingTransactions({
       storage: engine,
       clock,
       markers,
@@ -100,7 +107,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       onEvent: event => onReport({ event: event.event, ...('outcome' in event ? { what: event.outcome } : {}) }),
       fail: error => onFailure(error as Error),
     })
-    let text: TextDoor | null = null
+    let text: TextService | null = null
     const close = async () => {
       await text?.close()
       leftOpen.close()
@@ -131,10 +138,10 @@ export function openEngine(tuning: NodeTuning): OpenNode {
 
 function textDoor(
   engine: Engine,
-  parts: Pick<DoorParts, 'groups' | 'transactions' | 'producerIds' | 'verifier' | 'transactionalAppends'>,
-  { clock, random, onFailure }: Pick<NodeParts, 'clock' | 'random' | 'onFailure'>,
-): TextDoor {
-  const fetchWaits = new FetchWaits(clock)
+  parts: Pick<GatewayDeps, 'groups' | 'transactions' | 'producerIds' | 'verifier' | 'transactionalAppends'>,
+  { clock, random, onFailure }: Pick<NodeDeps, 'clock' | 'random' | 'onFailure'>,
+): TextService {
+  const fetchWaits = new DelayedFetches(clock)
   const routing = new LocalRouting({ storage: engine, clock, groups: parts.groups, fetchWaits })
   const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: parts.groups, forwarder: null })
   const fail = (error: unknown) => onFailure(error as Error)
@@ -152,7 +159,7 @@ function textDoor(
     onFault: fail,
     onFatal: fail,
   })
-  const doorParts: DoorParts = {
+  const doorParts: GatewayDeps = {
     ...parts,
     queueStore,
     queues: nodeQueues.share,
@@ -164,19 +171,19 @@ function textDoor(
     clock,
     configs: defaults,
     access: allowAll,
-    acls: new AclAccess(engine.security, defaults.settings.access),
+    acls: new AclAuthorizer(engine.security, defaults.settings.access),
     routing,
     fetchSessions: new FetchSessions(clock, random, 1),
-    readReferrals: new ReadReferrals(clock),
+    readReferrals: new ReadReplicaSelector(clock),
     produceOrders: new ProduceOrders(clock),
     fetchWaits,
-    topicMaker: new TopicMaker(engine, defaults),
+    topicMaker: new TopicCreator(engine, defaults),
     compute: inlineCompute,
     onFault: fail,
     onFatal: fail,
   }
-  const door: Door = new Door(doorParts, 'simulated')
-  return new TextDoor({
+  const door: Gateway = new Gateway(doorParts, 'simulated')
+  return new TextService({
     door,
     clock,
     nodeId: engine.nodeId,
@@ -244,7 +251,7 @@ function fromAfar(coordinator: TransactionVerifier, clock: Clock, random: Random
 }
 
 /** A `Compute` that imitates a worker thread: jobs take virtual time and run one at a time. */
-export function takingTime(clock: Clock, random: Random): Compute {
+export function simulatedCompute(clock: Clock, random: Random): Compute {
   let before: Promise<unknown> = Promise.resolve()
   const later = <T>(job: () => Promise<T>): Promise<T> => {
     const done = before

@@ -1,7 +1,7 @@
 /** Checks one partition's responses against all earlier requests and responses. */
 import { invariant } from '../../base/invariant.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Surroundings } from './anomalies.ts'
+import type { SharedCheckState } from './anomalies.ts'
 import type { PartitionRules, StoredBatch } from './batches.ts'
 import type { FoundOffset, HistoryEvent, Marks, PartitionKey, SentBatch } from './history.ts'
 
@@ -40,7 +40,7 @@ const sequenceCount = 2 ** 31
 export class PartitionOracle {
   readonly #key: PartitionKey
   readonly #rules: PartitionRules
-  readonly #around: Surroundings
+  readonly #around: SharedCheckState
   readonly #attempts = new Map<number, Attempt>()
   readonly #sent = new Map<string, Sent>()
   /** The batch at each offset, as learned from an acknowledgement or a read. */
@@ -61,7 +61,7 @@ export class PartitionOracle {
   /** The offset range `[from, to)` that is unreadable because its object is missing. */
   #missing: readonly [number, number] | null = null
 
-  constructor(key: PartitionKey, rules: PartitionRules, around: Surroundings) {
+  constructor(key: PartitionKey, rules: PartitionRules, around: SharedCheckState) {
     this.#key = key
     this.#rules = rules
     this.#around = around
@@ -457,7 +457,7 @@ export class PartitionOracle {
     return sent === undefined ? fingerprint : `batch ${sent.batch.id}`
   }
 
-  #report(kind: Parameters<Surroundings['report']>[0], text: string): void {
+  #report(kind: Parameters<SharedCheckState['report']>[0], text: string): void {
     this.#around.report(kind, `${this.#key}: ${text}`)
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import { loadIdentity } from '../../cluster/identity.ts'
-import { StoredOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
+import { StoredTransactionOutcomes } from '../../coordinator/transactions/stored-outcomes.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
@@ -13,7 +13,7 @@ import { clustersIn } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { retryingStore } from '../../objects/retry.ts'
 
-interface RestoreParts {
+interface RestoreDeps {
   readonly store: ObjectStore
   readonly disk: Disk
   readonly clock: Clock
@@ -22,11 +22,18 @@ interface RestoreParts {
 
 const pauseMs = 100
 
-export async function restoreEmptyDisk({ store, disk, clock, random }: RestoreParts): Promise<void> {
+export async function restoreEmptyDisk({ store, disk, clock, random }: RestoreDeps): Promise<void> {
   if ((await loadIdentity(disk)) !== null || (await disk.list('journal')).length > 0) return
   const retrying = retryingStore(store, () => sleep(clock, pauseMs))
   const [clusterId] = await clustersIn(retrying)
   if (clusterId === undefined) return
-  const io = { store: retrying, disk, random, nowMs: clock.nowMs(), outcomes: new StoredOutcomes(), warn: () => {} }
+  const io = {
+    store: retrying,
+    disk,
+    random,
+    nowMs: clock.nowMs(),
+    outcomes: new StoredTransactionOutcomes(),
+    warn: () => {},
+  }
   await restoreDisk(io, clusterId, null)
 }

@@ -13,16 +13,16 @@ import { findLeftovers, logStarts, tidyMs } from './leftovers.ts'
 import { idempotentProducer, plainProducer } from './producers.ts'
 import { catchUpReader, tailReader } from './readers.ts'
 import { TextWorkload } from './text-clients.ts'
-import { groundOf, makeTopics } from './transactions.ts'
-import { type Crowd, commitPaceOf, drawCrowd, drawProfile, drawTuning, type NodeTuning } from './tuning.ts'
+import { makeTopics, transactionEnvOf } from './transactions.ts'
+import { type ClientMix, commitPaceOf, drawClientMix, drawProfile, drawTuning, type NodeTuning } from './tuning.ts'
 import { type Profile, Workload } from './workload.ts'
-import { type Counts, inFull, type OpenNode, World } from './world.ts'
+import { type Counts, formatError, type OpenNode, World } from './world.ts'
 
 /** The settings in which a scenario overrides what the seed would draw. */
 export interface Overrides {
   readonly tuning?: Partial<NodeTuning>
   readonly profile?: Partial<Profile>
-  readonly crowd?: Partial<Crowd>
+  readonly crowd?: Partial<ClientMix>
 }
 
 export interface Scenario {
@@ -61,7 +61,7 @@ export class Simulation {
   readonly workload: Workload
   readonly prng: Prng
   readonly tuning: NodeTuning
-  readonly crowd: Crowd
+  readonly crowd: ClientMix
   readonly groups: GroupWorkload | null
   readonly text: TextWorkload | null
   readonly transactions: TransactionWorkload | null
@@ -73,7 +73,7 @@ export class Simulation {
     const overrides = options.scenario.overrides?.(prng.fork()) ?? {}
     this.tuning = { ...drawTuning(prng.fork()), commitPace: commitPaceOf(options.seed), ...overrides.tuning }
     const profile = { ...drawProfile(prng.fork(), this.tuning), ...overrides.profile }
-    this.crowd = { ...drawCrowd(prng.fork(), profile), ...overrides.crowd }
+    this.crowd = { ...drawClientMix(prng.fork(), profile), ...overrides.crowd }
     this.world = new World(prng.uint32(), options.openWith(this.tuning))
     this.world.scheduler.onTrace = options.onTrace ?? null
     this.workload = new Workload(this.world, profile)
@@ -81,7 +81,8 @@ export class Simulation {
     this.groups = this.crowd.groups === null ? null : new GroupWorkload(this.workload, this.crowd.groups)
     this.text = this.crowd.text === null ? null : new TextWorkload(this.workload, this.crowd.text)
     const { transactions } = this.crowd
-    this.transactions = transactions === null ? null : new TransactionWorkload(groundOf(this.workload), transactions)
+    this.transactions =
+      transactions === null ? null : new TransactionWorkload(transactionEnvOf(this.workload), transactions)
   }
 
   /** Creates the topics and starts the clients. */
@@ -120,7 +121,7 @@ export class Simulation {
   }
 
   #spawn(client: (prng: Prng) => Promise<void>): void {
-    client(this.prng.fork()).catch(error => this.world.broken('fault of the simulator', inFull(error)))
+    client(this.prng.fork()).catch(error => this.world.broken('fault of the simulator', formatError(error)))
   }
 
   /**
@@ -138,7 +139,7 @@ export class Simulation {
       this.#failedStarts = refused && isWell ? this.#failedStarts + 1 : 0
       // A damaged node that has lost its metadata may permanently refuse to start.
       if (this.#failedStarts > 2) {
-        if (!world.damaged) world.broken('refuses to start', inFull(world.lastFailure))
+        if (!world.damaged) world.broken('refuses to start', formatError(world.lastFailure))
         throw new EndOfStory('the node does not start')
       }
       return false
@@ -314,7 +315,7 @@ export class Simulation {
       .then(result => {
         value = result
       })
-      .catch(error => this.world.broken('fault of the simulator', inFull(error)))
+      .catch(error => this.world.broken('fault of the simulator', formatError(error)))
       .finally(settle)
     await this.world.run(limitMs, () => settled)
     return value
@@ -329,12 +330,12 @@ export class EndOfStory extends Error {
 export async function runScenario(options: RunOptions): Promise<RunReport> {
   const simulation = new Simulation(options)
   const { world } = simulation
-  const onRejection = (reason: unknown) => world.broken('unhandled rejection', inFull(reason))
+  const onRejection = (reason: unknown) => world.broken('unhandled rejection', formatError(reason))
   process.on('unhandledRejection', onRejection)
   try {
     await options.scenario.run(simulation)
   } catch (error) {
-    if (!(error instanceof EndOfStory)) world.broken('fault of the simulator', inFull(error))
+    if (!(error instanceof EndOfStory)) world.broken('fault of the simulator', formatError(error))
   } finally {
     process.off('unhandledRejection', onRejection)
   }

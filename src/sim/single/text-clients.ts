@@ -10,7 +10,7 @@ import type { Prng } from '../../base/prng.ts'
 import { parseCommand } from '../../broker/text/commands.ts'
 import type { TextReply } from '../../broker/text/text-service.ts'
 import type { Workload } from './workload.ts'
-import { inFull, type Process, type World } from './world.ts'
+import { formatError, type Process, type World } from './world.ts'
 
 /** Only the text clients write to this topic. */
 export const textTopic = 'texts'
@@ -138,7 +138,7 @@ export class TextWorkload {
       const { code } = answer.error as { code?: string }
       // With these codes the node is about to stop, and reports the reason itself.
       if (code !== 'CLOSED' && code !== 'DISK_FAILED') {
-        this.world.broken('rejected request', `${command}: ${inFull(answer.error)}`)
+        this.world.broken('rejected request', `${command}: ${formatError(answer.error)}`)
       }
     }
     return null

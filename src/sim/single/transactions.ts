@@ -5,12 +5,12 @@ import { readInOrder, wantedFrom } from '../../broker/records/fetch-read.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import type { Ground, Server, Who } from '../transactions/ground.ts'
+import type { ProducerIdentity, Server, TransactionEnv } from '../transactions/ground.ts'
 import { inputTopic, outputTopic, type TransactionsPlan } from '../transactions/workload.ts'
 import type { Workload } from './workload.ts'
-import { inFull, type Node } from './world.ts'
+import { formatError, type Node } from './world.ts'
 
-export function groundOf(workload: Workload): Ground {
+export function transactionEnvOf(workload: Workload): TransactionEnv {
   const { world } = workload
   let requests = 0
   return {
@@ -38,7 +38,7 @@ export function groundOf(workload: Workload): Ground {
         const { code } = answer.error as { code?: string }
         // With these codes the node is about to stop, and reports the reason itself.
         if (code !== 'CLOSED' && code !== 'DISK_FAILED')
-          world.broken('rejected request', `${what}: ${inFull(answer.error)}`)
+          world.broken('rejected request', `${what}: ${formatError(answer.error)}`)
       }
       return null
     },
@@ -63,7 +63,7 @@ export async function makeTopics(workload: Workload, plan: TransactionsPlan): Pr
 
 export function serverOf({ storage, groups, transactions, verifier, appends }: Node): Server {
   const storeOf = (topic: string, partition: number) => storage.topicByName(topic)?.partitions[partition]
-  const add = async ({ transactionalId, self }: Who, topic: string, partition: number) => {
+  const add = async ({ transactionalId, self }: ProducerIdentity, topic: string, partition: number) => {
     const asked = { transactionalId, ...self, partitions: [{ topic, partition }], verifyOnly: false, version: 0 }
     return (await transactions.addPartitions(asked)).errors[0] as KafkaErrorName
   }

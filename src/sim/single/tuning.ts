@@ -6,11 +6,11 @@
 
 import type { Prng } from '../../base/prng.ts'
 import type { CompactionSettings } from '../../config/compaction-settings.ts'
-import type { ArchiveSettings } from '../../config/tiering-settings.ts'
+import type { TieringSettings } from '../../config/tiering-settings.ts'
 import type { CommitPaceSettings } from '../../log/commit-pace.ts'
 import type { ReadAheadSettings } from '../../log/read-ahead.ts'
 import type { TransactionsPlan } from '../transactions/workload.ts'
-import type { AdminHabits } from './admin.ts'
+import type { AdminOptions } from './admin.ts'
 import type { PartitionRules } from './batches.ts'
 import type { GroupsPlan } from './group-workload.ts'
 import type { Pace } from './producers.ts'
@@ -46,17 +46,17 @@ export interface NodeTuning {
   /** If omitted, compaction is off and every record stays. */
   readonly compaction?: CompactionSettings
   /** The tiered storage settings, for runs with an object store. */
-  readonly archive?: ArchiveSettings
+  readonly archive?: TieringSettings
   /** Whether the broker's default for `tidelog.flush` is `store`. */
   readonly isStoredByDefault?: boolean
 }
 
-export interface Crowd {
+export interface ClientMix {
   readonly plainProducers: readonly Pace[]
   readonly idempotentProducers: readonly Pace[]
   readonly tailReaders: number
   readonly catchUpReaders: number
-  readonly admin: AdminHabits | null
+  readonly admin: AdminOptions | null
   readonly groups: GroupsPlan | null
   /** Set only in the scenario for the text protocol. */
   readonly text: TextPlan | null
@@ -150,7 +150,7 @@ function packed(prng: Prng, configs: Map<string, string>, rules: PartitionRules)
   return { ...rules, codec, retentionBytes: -1 }
 }
 
-export function drawCrowd(prng: Prng, profile: Profile): Crowd {
+export function drawClientMix(prng: Prng, profile: Profile): ClientMix {
   const pace = () => ({ pauseMs: prng.pick([0.2, 2, 10]), pipelined: prng.pick([1, 3, 10]) })
   const several = (max: number) => Array.from({ length: prng.between(0, max + 1) }, pace)
   const idempotentProducers = several(3)

@@ -13,7 +13,7 @@ import { readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { fingerprint, makeBatch, type PartitionRules, readBatches, type StoredBatch } from './batches.ts'
 import type { FoundOffset, Marks, PartitionKey, SentBatch } from './history.ts'
-import { inFull, type Process, type World } from './world.ts'
+import { formatError, type Process, type World } from './world.ts'
 
 export interface Partition {
   readonly key: PartitionKey
@@ -415,7 +415,7 @@ export class Workload {
   #noteFailure(what: string, error: Error): void {
     this.world.count(`rejected: ${what} ${(error as { code?: string }).code ?? error.name}`)
     if ((error as { code?: string }).code === 'CLOSED') return
-    this.world.broken('rejected request', `${what}: ${inFull(error)}`)
+    this.world.broken('rejected request', `${what}: ${formatError(error)}`)
   }
 }
 

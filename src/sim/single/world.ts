@@ -6,11 +6,11 @@
  * A dead process's operations never resolve and its timers never fire. Callers that wait for it are notified that it
  * died.
  */
-import type { Backups } from '../../backup/backups.ts'
+import type { BackupService } from '../../backup/backups.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
-import type { TextDoor } from '../../broker/text/text-service.ts'
+import type { TextService } from '../../broker/text/text-service.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
@@ -32,17 +32,17 @@ export interface Node {
   /** The metadata as this node knows it. */
   readonly metadata: () => Metadata
   readonly groups: GroupCoordinator
-  readonly backups: Backups
+  readonly backups: BackupService
   readonly transactions: TransactionCoordinator
   readonly verifier: TransactionVerifier
   readonly appends: TransactionalAppends
   /** The text protocol's service, created on first use. */
-  readonly text: TextDoor
+  readonly text: TextService
   /** Shuts the node down gracefully. */
   close(): Promise<void>
 }
 
-export interface NodeParts {
+export interface NodeDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
@@ -56,7 +56,7 @@ export interface NodeParts {
   onReport(event: { readonly event: string; readonly what?: string }): void
 }
 
-export type OpenNode = (parts: NodeParts) => Promise<Node>
+export type OpenNode = (parts: NodeDeps) => Promise<Node>
 
 export interface Process {
   readonly number: number
@@ -345,8 +345,8 @@ export class World {
     this.lastFailure = error
     this.count('fail-stops')
     this.scheduler.note('fail-stop', error.message, 0, 0)
-    if (isFault(error)) this.broken('fault of the program', inFull(error))
-    else if (!live.hasReason && !this.damaged) this.broken('stopped without a reason', inFull(error))
+    if (isFault(error)) this.broken('fault of the program', formatError(error))
+    else if (!live.hasReason && !this.damaged) this.broken('stopped without a reason', formatError(error))
     this.scheduler.after(0, () => {
       if (live.alive) this.kill()
     })
@@ -481,9 +481,9 @@ function isFault(error: Error): boolean {
 }
 
 /** Formats an error with its stack and its causes. */
-export function inFull(error: unknown): string {
+export function formatError(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
-  const cause = error.cause === undefined ? '' : `\n  because of ${inFull(error.cause)}`
+  const cause = error.cause === undefined ? '' : `\n  because of ${formatError(error.cause)}`
   return `${error.message} ${
     error.stack
       ?.split('\n')

@@ -104,7 +104,7 @@ export class MemoryDisk implements Disk {
   readonly #options: MemoryDiskOptions
   readonly #prng: Prng
   readonly #underWay = new Set<Effect<unknown>>()
-  readonly #watch: Watch
+  readonly #watch: MisuseTracker
   #alive = true
   #operations = 0
 
@@ -218,7 +218,7 @@ export class MemoryDisk implements Disk {
     return { apply, applySome: () => this.#prng.chance(0.5) && ignoreErrors(apply) }
   }
 
-  get #door(): Door {
+  get #door(): OpenFileDeps {
     return {
       run: this.#run,
       files: this.files,
@@ -288,16 +288,16 @@ export class MemoryDisk implements Disk {
 }
 
 /** State shared by the open files of one process. */
-interface Door {
+interface OpenFileDeps {
   readonly run: Run
   readonly files: FileSystem
   readonly prng: Prng
-  readonly watch: Watch
+  readonly watch: MisuseTracker
   readonly splitWrites: number
   readonly onDrop: (path: string) => void
 }
 
-interface Watch {
+interface MisuseTracker {
   readonly open: Map<DiskFile, string>
   /** The ranges of writes and truncations in flight, for detecting overlaps. */
   readonly writes: Map<FileNode, Span[]>
@@ -313,7 +313,7 @@ interface Span {
 }
 
 class OpenFile implements DiskFile {
-  readonly #door: Door
+  readonly #door: OpenFileDeps
   readonly #node: FileNode
   readonly #path: string
   readonly #writable: boolean
@@ -325,7 +325,7 @@ class OpenFile implements DiskFile {
   #isSpent = false
   #underWay = 0
 
-  constructor(door: Door, node: FileNode, path: string, writable: boolean) {
+  constructor(door: OpenFileDeps, node: FileNode, path: string, writable: boolean) {
     this.#door = door
     this.#node = node
     this.#path = path

@@ -19,7 +19,7 @@ import type {
 } from '../../io/object-store.ts'
 
 /** The probability of each fault, from 0 to 1. */
-export interface StoreWeather {
+export interface StoreFaultRates {
   /** The request is rejected and has no effect. */
   readonly busy: number
   /** The request takes effect, but its response is lost. */
@@ -44,7 +44,7 @@ export interface StoreWeather {
   readonly notRemoved: number
 }
 
-export const fairWeather: StoreWeather = {
+export const fairWeather: StoreFaultRates = {
   busy: 0,
   answerLost: 0,
   late: 0,
@@ -57,7 +57,7 @@ export const fairWeather: StoreWeather = {
 }
 
 /** An outage. While one is set, every request fails with this error, or times out if it is `silent`. */
-export type StoreTrouble = 'STORE_BUSY' | 'STORE_DENIED' | 'STORE_UNFIT' | 'silent'
+export type StoreOutage = 'STORE_BUSY' | 'STORE_DENIED' | 'STORE_UNFIT' | 'silent'
 
 export interface StoredObject {
   readonly bytes: Buffer
@@ -90,9 +90,9 @@ const lateMsMax = 300_000
 
 export class SimulatedBucket {
   weather = fairWeather
-  trouble: StoreTrouble | null = null
+  trouble: StoreOutage | null = null
   /** Outages that affect single nodes, by node id. */
-  readonly troubleOf = new Map<number, StoreTrouble>()
+  readonly troubleOf = new Map<number, StoreOutage>()
   /** How far the store's clock is ahead of the node's. */
   clockAheadMs = 0
   /** The minimum and maximum latency in virtual milliseconds. Occasional slow requests exceed the maximum. */

@@ -6,7 +6,7 @@
 
 import type { Prng } from '../../base/prng.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Consumer, Identified, Member, Server, Who } from './ground.ts'
+import type { Consumer, Member, ProducerIdentity, ProducerIdResponse, Server } from './ground.ts'
 import type { Source } from './oracle.ts'
 import { type Producer, valueBatch } from './records.ts'
 import { inputTopic, outputTopic, type TransactionWorkload } from './workload.ts'
@@ -177,7 +177,7 @@ class TransactionalProducer {
     return (await this.#insist('add partition', server => server.add(who, topic, partition))) === 'NONE'
   }
 
-  #who(): Who {
+  #who(): ProducerIdentity {
     return { transactionalId: this.#id, self: this.#self as Producer, version: this.#version }
   }
 
@@ -317,7 +317,7 @@ async function transformSome(
   }
 }
 
-function identityOf({ producerId, producerEpoch }: Identified): Producer {
+function identityOf({ producerId, producerEpoch }: ProducerIdResponse): Producer {
   return { producerId, producerEpoch }
 }
 

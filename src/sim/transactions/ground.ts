@@ -6,7 +6,7 @@
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Aborted, Producer } from './records.ts'
 
-export interface Ground {
+export interface TransactionEnv {
   /** Whether the clients should stop. */
   readonly isStopping: boolean
   readonly nowMs: number
@@ -25,7 +25,7 @@ export interface Ground {
  * The producer that sends a request. With `version` 2, a write adds its partition to the transaction, and each
  * transaction has its own epoch.
  */
-export interface Who {
+export interface ProducerIdentity {
   readonly transactionalId: string
   readonly self: Producer
   readonly version: 1 | 2
@@ -43,18 +43,18 @@ export interface Consumer {
   readonly member: Member
 }
 
-export interface Identified extends Producer {
+export interface ProducerIdResponse extends Producer {
   readonly error: KafkaErrorName
 }
 
 export interface Server {
-  init(transactionalId: string, timeoutMs: number): Promise<Identified>
+  init(transactionalId: string, timeoutMs: number): Promise<ProducerIdResponse>
   /** With version 2, the response has the producer id and epoch for the next transaction. */
-  end(who: Who, isCommit: boolean): Promise<Identified>
-  add(who: Who, topic: string, partition: number): Promise<KafkaErrorName>
-  addOffsets(who: Who, group: string): Promise<KafkaErrorName>
-  produce(who: Who, topic: string, partition: number, batch: Buffer): Promise<KafkaErrorName>
-  stage(who: Who, consumer: Consumer, offset: number): Promise<KafkaErrorName>
+  end(who: ProducerIdentity, isCommit: boolean): Promise<ProducerIdResponse>
+  add(who: ProducerIdentity, topic: string, partition: number): Promise<KafkaErrorName>
+  addOffsets(who: ProducerIdentity, group: string): Promise<KafkaErrorName>
+  produce(who: ProducerIdentity, topic: string, partition: number, batch: Buffer): Promise<KafkaErrorName>
+  stage(who: ProducerIdentity, consumer: Consumer, offset: number): Promise<KafkaErrorName>
   /** Joins the group as a member that gets all partitions. */
   join(group: string, sessionTimeoutMs: number): Promise<Member & { readonly error: KafkaErrorName }>
   /** Fetches a group's committed offset. Fails if a pending transaction may still change it. */

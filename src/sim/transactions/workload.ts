@@ -3,7 +3,7 @@
  * verification. The clients themselves are in `clients.ts`.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { Ground, Server } from './ground.ts'
+import type { Server, TransactionEnv } from './ground.ts'
 import { type Placed, TransactionOracle } from './oracle.ts'
 import { committedValues } from './records.ts'
 
@@ -39,7 +39,7 @@ export interface Committed {
 
 export class TransactionWorkload {
   readonly plan: TransactionsPlan
-  readonly ground: Ground
+  readonly ground: TransactionEnv
   readonly oracle: TransactionOracle
   readonly ids = new Set<string>()
   /** The partition of the input topic that each group consumes. */
@@ -52,7 +52,7 @@ export class TransactionWorkload {
   transactionsLeft: number
   #busy = 0
 
-  constructor(ground: Ground, plan: TransactionsPlan) {
+  constructor(ground: TransactionEnv, plan: TransactionsPlan) {
     this.ground = ground
     this.plan = plan
     this.transactionsLeft = plan.transactionsMax

@@ -10,7 +10,7 @@ import type { KafkaRecord } from '../../../wire/records.ts'
 import { accessRules, topicRules } from '../../access/api-permissions.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../queues/dead-letters.ts'
 import type { RequestContext } from '../../request/context.ts'
-import type { Door } from '../gateway.ts'
+import type { Gateway } from '../gateway.ts'
 import type { Done } from '../outcomes.ts'
 import { done, refusalOf, topicFor } from '../requests.ts'
 import { locate } from './targets.ts'
@@ -29,7 +29,7 @@ const recordsPerRead = 500
 
 export async function deadJobs(
   context: RequestContext,
-  door: Door,
+  door: Gateway,
   groupId: string,
   { limit, resumeAt }: DeadPage,
 ): Promise<Done<DeadJobs>> {

@@ -5,11 +5,11 @@
 import { topicIdText } from '../../../base/ids.ts'
 import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
 import type { PartitionView } from '../leader-offsets.ts'
-import type { Overview } from '../overview.ts'
+import type { BrokerOverview } from '../overview.ts'
 import type { PartitionSummary, TopicSize } from './types.ts'
 
-export interface ExtentParts {
-  readonly overview: Overview
+export interface ExtentDeps {
+  readonly overview: BrokerOverview
   readonly node: Pick<Storage, 'nodeId' | 'isLeased'>
 }
 
@@ -17,7 +17,7 @@ export interface ExtentParts {
 export type Extents = ReadonlyMap<PartitionStore, PartitionView>
 
 export async function extentsOf(
-  { overview, node }: ExtentParts,
+  { overview, node }: ExtentDeps,
   partitions: readonly PartitionStore[],
 ): Promise<Extents> {
   const views = await overview.partitions(partitions)

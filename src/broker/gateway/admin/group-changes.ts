@@ -12,16 +12,16 @@ import type { RequestContext } from '../../request/context.ts'
 import { commitOffsets, type TopicCommits } from '../offsets.ts'
 import type { Done, Refused } from '../outcomes.ts'
 import { askCoordinator, done, outcomeOf, outdated, refusalOf, refuseStale, topicFor } from '../requests.ts'
-import { groupPositions, type LagParts, positionsMax } from './group-lags.ts'
-import { locate, partitionsAt, type Wanted } from './targets.ts'
+import { groupPositions, type LagDeps, positionsMax } from './group-lags.ts'
+import { locate, partitionsAt, type TargetQuery } from './targets.ts'
 import type { Move, ResetPreview } from './types.ts'
 
-export interface AskedReset extends Pick<Wanted, 'target' | 'indexes'> {
+export interface ResetRequest extends Pick<TargetQuery, 'target' | 'indexes'> {
   /** If omitted, the reset covers every partition in which the group has a position. */
   readonly topic?: string | undefined
 }
 
-interface Standing {
+interface GroupSnapshot {
   readonly isQueue: boolean
   readonly members: number
   /** The group's positions, by topic and partition. */
@@ -30,9 +30,9 @@ interface Standing {
 
 export async function previewReset(
   context: RequestContext,
-  parts: LagParts,
+  parts: LagDeps,
   groupId: string,
-  { topic: named, indexes, target }: AskedReset,
+  { topic: named, indexes, target }: ResetRequest,
 ): Promise<Done<ResetPreview>> {
   const standing = await standingOf(parts, groupId)
   if (standing.error !== 'NONE') return standing
@@ -53,7 +53,7 @@ export async function previewReset(
 
 export async function resetGroup(
   context: RequestContext,
-  parts: LagParts,
+  parts: LagDeps,
   groupId: string,
   moves: readonly Move[],
 ): Promise<Done> {
@@ -83,7 +83,7 @@ export async function deleteGroup(context: RequestContext, groupId: string): Pro
   return outcome.error === 'NON_EMPTY_GROUP' ? hasMembers(groupId) : outcome
 }
 
-async function standingOf(parts: LagParts, groupId: string): Promise<Done<Standing>> {
+async function standingOf(parts: LagDeps, groupId: string): Promise<Done<GroupSnapshot>> {
   const group = await groupPositions(parts, groupId)
   if (group === null) return { error: 'GROUP_ID_NOT_FOUND', message: `There is no group ${groupId}.` }
   if (group === 'LOADING')
@@ -100,7 +100,7 @@ async function standingOf(parts: LagParts, groupId: string): Promise<Done<Standi
   return { ...done, isQueue: group.type === 'share', members: group.members.length, positions }
 }
 
-function checkMoves(context: RequestContext, name: string, moves: readonly Move[], { positions }: Standing) {
+function checkMoves(context: RequestContext, name: string, moves: readonly Move[], { positions }: GroupSnapshot) {
   const ids = new Set(moves.map(({ topicId }) => topicId))
   const found = topicFor(context, topicRules.read, { name, id: ids.size === 1 ? moves[0]?.topicId : '' })
   if (found.error !== 'NONE') return found

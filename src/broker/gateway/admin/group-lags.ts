@@ -2,21 +2,21 @@
  * Positions and lag of groups of every type. Only resources that the caller may describe are shown or counted. If a
  * partition's leader does not respond, every sum that includes the partition is unknown.
  */
-import { sideBySide } from '../../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../../base/side-by-side.ts'
 import { consumerAssignment } from '../../../coordinator/groups/model/assignment.ts'
 import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Queues } from '../../queues/api.ts'
-import type { LookUps } from '../../records/record-times.ts'
+import type { LookupBudget } from '../../records/record-times.ts'
 import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
 import { type ShownCounts, type ShownQueue, shownQueues } from '../queue-counts.ts'
-import { type ExtentParts, type Extents, extentsOf, sumOf } from './extents.ts'
+import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'
 import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
 
-export interface LagParts extends ExtentParts {
+export interface LagDeps extends ExtentDeps {
   readonly queues: Queues
   readonly clock: Clock
 }
@@ -43,11 +43,11 @@ const listMsMax = 3_000
 const leaderWaitMs = 1_500
 
 /** Returns each group's lag, in the order of `listed`. */
-export async function groupLags(parts: LagParts, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
+export async function groupLags(parts: LagDeps, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
   const reports = new Map<string, Reported>()
   const lookUps = { left: lookUpsMax }
   let isOver = false
-  const asking = sideBySide(groupsAtOnce, listed.entries(), async ([i, { groupId }]) => {
+  const asking = forEachConcurrently(groupsAtOnce, listed.entries(), async ([i, { groupId }]) => {
     if (isOver) return
     if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await sleep(parts.clock, 0)
     const reported = await report(parts, groupId, lookUps)
@@ -74,7 +74,7 @@ export async function groupLags(parts: LagParts, listed: readonly ListedGroup[])
 
 /** Returns a group's members and positions. Null if the group does not exist or the caller may not describe it. */
 export async function groupPositions(
-  parts: LagParts,
+  parts: LagDeps,
   id: string,
 ): Promise<Omit<GroupDetails, 'may' | 'deadLetterTopic'> | 'LOADING' | null> {
   const reported = await report(parts, id, { left: lookUpsMax })
@@ -85,7 +85,7 @@ export async function groupPositions(
   return { id, type, state, protocol, members, topics, leftOut: view.leftOut, ...groupTotalsOf(reported, topics) }
 }
 
-async function report(parts: LagParts, groupId: string, lookUps: LookUps): Promise<Reported | 'LOADING' | null> {
+async function report(parts: LagDeps, groupId: string, lookUps: LookupBudget): Promise<Reported | 'LOADING' | null> {
   const { overview } = parts
   const view = await overview.group(groupId, { offsetsMax: positionsMax, lookUps })
   if (view === null || view === 'LOADING') return view
@@ -106,7 +106,7 @@ async function report(parts: LagParts, groupId: string, lookUps: LookUps): Promi
   return { view, members, queues: shownQueues(counted?.partitions ?? []), partitions }
 }
 
-function membersOf({ overview }: LagParts, { type = 'classic', protocolType, members }: DescribedGroup): Member[] {
+function membersOf({ overview }: LagDeps, { type = 'classic', protocolType, members }: DescribedGroup): Member[] {
   const hasAssignments = type !== 'classic' || protocolType === 'consumer'
   return members.map(({ memberId: id, instanceId, clientId, clientHost, assignment: bytes }) => {
     const assignment = hasAssignments ? consumerAssignment(bytes) : null

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
-import { type LagQuestion, RecentLags } from './recent-lags.ts'
+import { GroupLagCache, type LagQuery } from './recent-lags.ts'
 import type { GroupLag } from './types.ts'
 
 const groups = (length: number) => Array.from({ length }, (_, i) => ({ groupId: `g${i}` }) as ListedGroup)
@@ -16,8 +16,8 @@ const reportsOf = (asked: readonly ListedGroup[], lag: number) =>
 const poll = { caller: 'ada', listed: groups(500), maySee: () => true, acceptsRecent: true }
 
 test('a poll asks only the groups whose figures are old, missing, or about a topic that is hidden now', async () => {
-  const recent = new RecentLags()
-  const askedAt = async (nowMs: number, more: Partial<LagQuestion> = {}) => {
+  const recent = new GroupLagCache()
+  const askedAt = async (nowMs: number, more: Partial<LagQuery> = {}) => {
     const lags = await recent.of({ ...poll, nowMs, ask: async asked => reportsOf(asked, nowMs), ...more })
     assert.equal(lags.length, (more.listed ?? poll.listed).length)
     return lags.filter(({ lag }) => lag === nowMs).length
@@ -34,7 +34,7 @@ test('a poll asks only the groups whose figures are old, missing, or about a top
 })
 
 test('what was found after a change outlasts a slow request from before it', async () => {
-  const recent = new RecentLags()
+  const recent = new GroupLagCache()
   const slow = Promise.withResolvers<GroupLag[]>()
   const before = recent.of({ ...poll, nowMs: 0, ask: () => slow.promise })
   await recent.of({ ...poll, nowMs: 1, acceptsRecent: false, ask: async asked => reportsOf(asked, 0) })

@@ -2,7 +2,7 @@
  * Caches group lags per caller, so that a polling page does not query hundreds of groups each time. A request without
  * `acceptsRecent` queries all groups, which also refreshes the cache for the caller's later polls.
  */
-import { NewestMap } from '../../../base/newest-map.ts'
+import { BoundedMap } from '../../../base/newest-map.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import type { GroupLag } from './types.ts'
 
@@ -19,7 +19,7 @@ interface Report {
   readonly askedAtMs: number
 }
 
-export interface LagQuestion {
+export interface LagQuery {
   /** Cache key: all attributes of the caller that ACLs can match. */
   readonly caller: string
   /** The groups that the caller may describe now. */
@@ -32,11 +32,11 @@ export interface LagQuestion {
   readonly ask: (groups: readonly ListedGroup[]) => Promise<readonly GroupLag[]>
 }
 
-export class RecentLags {
-  readonly #byCaller = new NewestMap<string, Map<string, Report>>(callersMax)
+export class GroupLagCache {
+  readonly #byCaller = new BoundedMap<string, Map<string, Report>>(callersMax)
 
   /** Returns each group's cached or fresh lag, in the order of `listed`. */
-  async of({ caller, listed, maySee, acceptsRecent, nowMs, ask }: LagQuestion): Promise<GroupLag[]> {
+  async of({ caller, listed, maySee, acceptsRecent, nowMs, ask }: LagQuery): Promise<GroupLag[]> {
     const reports = this.#byCaller.get(caller) ?? new Map<string, Report>()
     this.#byCaller.set(caller, reports)
     for (const [id, { askedAtMs }] of reports) if (nowMs - askedAtMs >= ageMsMax) reports.delete(id)

@@ -14,7 +14,7 @@ export interface Located {
   readonly offset: number
 }
 
-export interface Wanted {
+export interface TargetQuery {
   readonly topic: Topic
   /** The partitions to resolve; all if omitted. */
   readonly indexes?: readonly number[] | undefined
@@ -25,7 +25,7 @@ export interface Wanted {
 
 export async function locate(
   context: RequestContext,
-  { topic, indexes, target, positions }: Wanted,
+  { topic, indexes, target, positions }: TargetQuery,
 ): Promise<Done<{ readonly located: readonly Located[] }>> {
   const found = partitionsAt(topic, indexes)
   if (found.error !== 'NONE') return found

@@ -20,7 +20,7 @@ import {
   topicFor,
 } from '../requests.ts'
 import { type AskedTopic, createTopic, deleteTopic } from '../topics.ts'
-import { locate, partitionsAt, type Wanted } from './targets.ts'
+import { locate, partitionsAt, type TargetQuery } from './targets.ts'
 import type { Cut, TrimPreview } from './types.ts'
 
 export async function createIfCurrent(
@@ -47,7 +47,7 @@ export async function deleteSeenTopic(context: RequestContext, seen: SeenTopic):
 export async function previewTrim(
   context: RequestContext,
   name: string,
-  wanted: Pick<Wanted, 'target' | 'indexes'>,
+  wanted: Pick<TargetQuery, 'target' | 'indexes'>,
 ): Promise<Done<TrimPreview>> {
   const found = trimmable(topicFor(context, accessRules.listOffsets, { name }))
   if (found.error !== 'NONE') return found

@@ -6,7 +6,7 @@
 import { topicIdText } from '../../../base/ids.ts'
 import { topicDefinition } from '../../../config/configs.ts'
 import { accessRules } from '../../access/api-permissions.ts'
-import { answerChanges, type Change, configOperations } from '../../admin/config-changes.ts'
+import { type Change, configOperations, handleConfigChanges } from '../../admin/config-changes.ts'
 import { resourceTypes } from '../../admin/config-resources.ts'
 import { type ConfigSource, describeTopicConfigs } from '../../admin/described-configs.ts'
 import { alterIncrementally } from '../../handlers/incremental-alter-configs.ts'
@@ -73,5 +73,5 @@ export async function changeConfigs(
     const now = own.has(overtaken.name) ? `set to '${own.get(overtaken.name)}'` : 'reset'
     return outdated(`${overtaken.name.slice(0, 100)} was ${now} by another client meanwhile. Nothing was changed.`)
   }
-  return outcomeOf((await answerChanges([resource], change, false, context)).responses[0])
+  return outcomeOf((await handleConfigChanges([resource], change, false, context)).responses[0])
 }

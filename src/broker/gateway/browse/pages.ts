@@ -7,15 +7,15 @@
  * to which it was scanned. The partition that comes first by that time either supplies its record or is scanned
  * further. A partition with nothing for this page is therefore read little or not at all.
  */
-import { sideBySide } from '../../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../../base/side-by-side.ts'
 import type { Clock } from '../../../io/clock.ts'
 import type { RecordPreview, UnreadableBatch } from '../../../io/record-scan.ts'
-import type { Door } from '../gateway.ts'
+import type { Gateway } from '../gateway.ts'
 import type { Done, Refused } from '../outcomes.ts'
 import { kindOfRefusal } from '../refusal-kinds.ts'
 import { encodeCursor } from './cursor.ts'
 import { PartitionScan } from './partition-scan.ts'
-import { type Place, placesOf, readsAtOnce, type Selection } from './selection.ts'
+import { type PartitionPosition, placesOf, readsAtOnce, type Selection } from './selection.ts'
 import type { PageGap, PageRecord, RecordsPage } from './types.ts'
 
 /** Maximum number of partitions per page, so that the cursor fits in a URL. */
@@ -35,7 +35,7 @@ const pageBytes = 4 << 20
 const previewBytes = 1_024
 
 export interface PageRequest {
-  readonly gateway: Door
+  readonly gateway: Gateway
   readonly clock: Clock
   readonly signal: AbortSignal
   readonly selection: Selection
@@ -43,7 +43,7 @@ export interface PageRequest {
 }
 
 interface Lane {
-  readonly place: Place
+  readonly place: PartitionPosition
   readonly scan: PartitionScan
   /** Selected records that are not on the page yet, in reverse order: the next one is last. */
   waiting: (RecordPreview | UnreadableBatch)[]
@@ -59,12 +59,12 @@ export async function readPage(request: PageRequest): Promise<Done<{ readonly pa
   const found = await placesOf(gateway, selection, pagePartitionsMax, signal)
   if (found.error !== 'NONE') return found
   const { topic, places } = found
-  const merge = new Merge(request, places)
+  const merge = new RecordPageMerger(request, places)
   const refusal = await merge.run()
   if (refusal !== null) return refusal
   const [began, reached] = [places.map(({ position }) => position), merge.positions()]
   const [older, newer] = selection.isNewestFirst ? [reached, began] : [began, reached]
-  const sideOf = (positions: number[], beyond: (position: number, range: Place['range']) => number) => ({
+  const sideOf = (positions: number[], beyond: (position: number, range: PartitionPosition['range']) => number) => ({
     cursor: encodeCursor(topic, positions),
     offsets: places.reduce((sum, { range }, i) => sum + Math.max(beyond(positions[i] as number, range), 0), 0),
   })
@@ -72,7 +72,7 @@ export async function readPage(request: PageRequest): Promise<Done<{ readonly pa
     records: merge.records,
     unreadable: merge.unreadable,
     unavailable: places.flatMap(({ source: { partition }, problem }) =>
-      problem === null ? [] : [{ partition, message: sentenceOf(problem) }],
+      problem === null ? [] : [{ partition, message: errorMessageOf(problem) }],
     ),
     older: sideOf(older, (position, { start, end }) => Math.min(position, end) - start),
     newer: sideOf(newer, (position, { start, end }) => end - Math.max(position, start)),
@@ -82,12 +82,12 @@ export async function readPage(request: PageRequest): Promise<Done<{ readonly pa
   return { error: 'NONE', page }
 }
 
-export function sentenceOf({ error, message }: Refused): string {
+export function errorMessageOf({ error, message }: Refused): string {
   const hasNoLeader = error === 'NOT_LEADER_OR_FOLLOWER' || error === 'LEADER_NOT_AVAILABLE'
   return hasNoLeader ? 'No leader responds for this partition.' : message
 }
 
-class Merge {
+class RecordPageMerger {
   readonly records: PageRecord[] = []
   readonly unreadable: PageGap[] = []
   readonly #request: PageRequest
@@ -97,7 +97,7 @@ class Merge {
   #refusal: Refused | null = null
   #hasAdvanced = false
 
-  constructor(request: PageRequest, places: readonly Place[]) {
+  constructor(request: PageRequest, places: readonly PartitionPosition[]) {
     const { selection, limit } = request
     this.#request = request
     this.#isBackward = selection.isNewestFirst
@@ -150,7 +150,7 @@ class Merge {
         const { boundMs } = lane
         const equals = this.#lanes.filter(other => isOpen(other) && !other.hasStepped && other.boundMs === boundMs)
         const some = Number.isFinite(boundMs) ? equals.slice(0, 1) : equals.slice(0, 8 * readsAtOnce)
-        await sideBySide(readsAtOnce, some, one => this.#step(one))
+        await forEachConcurrently(readsAtOnce, some, one => this.#step(one))
         untilMs = Math.max(untilMs, clock.monotonicMs() + pageMs / 2)
       }
     }
@@ -210,7 +210,7 @@ const isOpen = ({ place, scan, waiting }: Lane) => place.problem === null && (wa
  * Returns the maximum timestamp of the segment before `position`, from the metadata. This avoids reading partitions
  * without recent records.
  */
-function newestBefore({ view }: Place, position: number): number {
+function newestBefore({ view }: PartitionPosition, position: number): number {
   const { maxTimestamp = -1 } = view.segments().findLast(({ base }) => base < position) ?? {}
   return maxTimestamp < 0 ? Number.POSITIVE_INFINITY : maxTimestamp
 }

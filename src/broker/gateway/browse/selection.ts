@@ -1,8 +1,8 @@
 /** A client's selection of records in a topic, and the start position that it gives in each partition. */
-import { sideBySide } from '../../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../../base/side-by-side.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { RecordFilter } from '../../../io/record-scan.ts'
-import type { Door } from '../gateway.ts'
+import type { Gateway } from '../gateway.ts'
 import type { PartitionView } from '../leader-offsets.ts'
 import type { Done, Refused } from '../outcomes.ts'
 import { decodeCursor } from './cursor.ts'
@@ -22,7 +22,7 @@ export interface Selection {
   readonly filter: RecordFilter
 }
 
-export interface Place {
+export interface PartitionPosition {
   readonly source: BatchSource
   readonly view: PartitionView
   range: OffsetRange
@@ -42,11 +42,11 @@ const lookUpsAtOnce = 1_000
 const seekStepsMax = 8
 
 export async function placesOf(
-  gateway: Door,
+  gateway: Gateway,
   selection: Selection,
   partitionsMax: number,
   signal: AbortSignal,
-): Promise<Done<{ readonly topic: Topic; readonly places: readonly Place[] }>> {
+): Promise<Done<{ readonly topic: Topic; readonly places: readonly PartitionPosition[] }>> {
   const known = await gateway.find(selection.topic)
   const found = known.error === 'NONE' ? gateway.readable(selection.topic) : known
   if (found.error !== 'NONE') return found
@@ -78,7 +78,7 @@ export async function placesOf(
     else place.position = isNewestFirst ? end : start
   }
   if (from !== null && 'timeMs' in from) {
-    await sideBySide(readsAtOnce, places, async place => {
+    await forEachConcurrently(readsAtOnce, places, async place => {
       if (place.problem !== null || signal.aborted) return
       const sought = await seek(place, from.timeMs + (isNewestFirst ? 1 : 0))
       if (sought.error === 'NONE') place.position = Math.min(sought.offset ?? place.range.end, place.range.end)
@@ -90,13 +90,13 @@ export async function placesOf(
 
 const invalid = (message: string): Refused => ({ error: 'INVALID_REQUEST', message })
 
-async function rangesOf(gateway: Door, topic: Topic, partitions: readonly PartitionStore[], signal: AbortSignal) {
-  const places = (await gateway.views(partitions)).map((view): Place => {
+async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly PartitionStore[], signal: AbortSignal) {
+  const places = (await gateway.views(partitions)).map((view): PartitionPosition => {
     const source = { gateway, topic: topic.name, partition: view.index, signal }
     const range = { start: view.logStartOffset, end: view.highWatermark, bytes: view.storedBytes }
     return { source, view, range, position: range.start, problem: null }
   })
-  await sideBySide(Math.min(lookUpsAtOnce, places.length), places.entries(), async ([i, place]) => {
+  await forEachConcurrently(Math.min(lookUpsAtOnce, places.length), places.entries(), async ([i, place]) => {
     const partition = partitions[i] as PartitionStore
     // If the view is the local partition object, no other node supplied it. Unless this node is the leader, the leader
     // did not respond.
@@ -113,7 +113,10 @@ async function rangesOf(gateway: Door, topic: Topic, partitions: readonly Partit
  * a scan does the rest. ListOffsets is only the fallback: it allows for batch headers that understate their timestamps,
  * and reads five seconds' worth of the log to do so.
  */
-async function seek({ source, range }: Place, sinceMs: number): Promise<Done<{ readonly offset: number | null }>> {
+async function seek(
+  { source, range }: PartitionPosition,
+  sinceMs: number,
+): Promise<Done<{ readonly offset: number | null }>> {
   const { gateway, topic, partition } = source
   if (range.start >= range.end) return { error: 'NONE', offset: null }
   const near = await gateway.offsetAt(topic, partition, { nearMs: sinceMs })

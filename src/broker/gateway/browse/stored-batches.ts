@@ -10,11 +10,11 @@ import type { TransactionState } from '../../../io/record-scan.ts'
 import { readMarker } from '../../../wire/control-batch.ts'
 import { type BatchHeader, controlBit, readBatchHeader, transactionalBit } from '../../../wire/record-batch.ts'
 import { hiddenBy } from '../../records/decode-records.ts'
-import type { Door } from '../gateway.ts'
+import type { Gateway } from '../gateway.ts'
 import type { Done } from '../outcomes.ts'
 
 export interface BatchSource {
-  readonly gateway: Door
+  readonly gateway: Gateway
   readonly topic: string
   readonly partition: number
   readonly signal: AbortSignal

@@ -3,10 +3,10 @@
  * only one scan step in memory at a time.
  */
 import type { ExportFormat, RecordPreview, ScanOutput } from '../../../io/record-scan.ts'
-import type { Door } from '../gateway.ts'
+import type { Gateway } from '../gateway.ts'
 import type { Done } from '../outcomes.ts'
 import { PartitionScan, stepBytesMax, stepBytesMin } from './partition-scan.ts'
-import { type Place, placesOf, type Selection } from './selection.ts'
+import { type PartitionPosition, placesOf, type Selection } from './selection.ts'
 
 const unfiltered = { search: null, hidesAborted: false }
 
@@ -22,7 +22,7 @@ export type OneRecord =
   | { readonly record: null; readonly why: string }
 
 export async function readOne(
-  gateway: Door,
+  gateway: Gateway,
   { topic, partition, offset }: RecordAddress,
   output: ScanOutput,
   signal: AbortSignal,
@@ -30,7 +30,7 @@ export async function readOne(
   const selection = { topic, partitions: [partition], isNewestFirst: false, from: null, filter: unfiltered }
   const found = await placesOf(gateway, selection, 1, signal)
   if (found.error !== 'NONE') return found
-  const { source, range, problem } = found.places[0] as Place
+  const { source, range, problem } = found.places[0] as PartitionPosition
   if (problem !== null) return problem
   const none = (why: string) => ({ error: 'NONE', record: null, why }) as const
   const deleted = 'retention or a trim has deleted it'
@@ -56,7 +56,7 @@ export interface ExportSteps {
  * offsets. The output is always oldest first.
  */
 export async function beginExport(
-  gateway: Door,
+  gateway: Gateway,
   selection: Selection,
   format: ExportFormat,
   signal: AbortSignal,

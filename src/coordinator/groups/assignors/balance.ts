@@ -78,7 +78,7 @@ export function balance(binCount: number, pools: readonly Pool[]): Balanced {
   )
   const states = pools.map(pool => stateOf(pool, bins))
   const inputSize = pools.reduce((sum, pool) => sum + pool.bins.length + pool.items.length, 0)
-  const search = new Search(inputSize * stepsPerInputMax)
+  const search = new SearchBudget(inputSize * stepsPerInputMax)
   // Fill the pools with the fewest bins first, because they have the least choice.
   for (const pool of states.toSorted((a, b) => a.shares.length - b.shares.length)) search.fill(pool)
   search.level(bins)
@@ -112,7 +112,7 @@ function add(share: Share, count: 1 | -1): void {
   else share.bin.shares.add(share)
 }
 
-class Search {
+class SearchBudget {
   steps = 0
   readonly #stepsMax: number
 

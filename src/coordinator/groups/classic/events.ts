@@ -23,17 +23,17 @@ import type { ProducerIdentity } from '../../state/state-log.ts'
 import type { GroupRecord } from '../model/group-record.ts'
 import type { Membership, Step } from '../model/membership.ts'
 import type {
-  CommitAnswer,
+  ClassicHeartbeatResult,
   CommitRequest,
-  DeleteOffsetsAnswer,
-  HeartbeatAnswer,
+  DeleteOffsetsResult,
   HeartbeatRequest,
-  JoinAnswer,
   JoinRequest,
-  LeaveAnswer,
+  JoinResult,
   LeaveRequest,
-  SyncAnswer,
+  LeaveResult,
+  OffsetCommitResult,
   SyncRequest,
+  SyncResult,
   TopicPartition,
 } from '../model/requests.ts'
 
@@ -92,25 +92,25 @@ export type GroupEvent = { readonly at: Moment } & (
   | { readonly do: 'close'; readonly error: KafkaErrorName }
 )
 
-export interface DeleteAnswer {
+export interface DeleteResponse {
   readonly error: KafkaErrorName
   /** How many offsets were deleted with the group. */
   readonly offsets?: number
 }
 
-/** The response type depends on the request: `join` gets a `JoinAnswer`, `delete` a `DeleteAnswer`, and so on. */
-export type GroupAnswer =
-  | JoinAnswer
-  | SyncAnswer
-  | HeartbeatAnswer
-  | LeaveAnswer
-  | CommitAnswer
-  | DeleteAnswer
-  | DeleteOffsetsAnswer
+/** The response type depends on the request: `join` gets a `JoinResult`, `delete` a `DeleteResponse`, and so on. */
+export type GroupResponse =
+  | JoinResult
+  | SyncResult
+  | ClassicHeartbeatResult
+  | LeaveResult
+  | OffsetCommitResult
+  | DeleteResponse
+  | DeleteOffsetsResult
   | { readonly response: unknown }
 
 export type GroupEffect =
-  | { readonly do: 'answer'; readonly request: RequestNumber; readonly answer: GroupAnswer }
+  | { readonly do: 'answer'; readonly request: RequestNumber; readonly answer: GroupResponse }
   | {
       readonly do: 'write'
       readonly write: number

@@ -12,7 +12,7 @@ import type { Group } from './state.ts'
 /** The wall-clock time at which `expire` next has work to do. Null if it has none in the group's current state. */
 export function nextExpiryMs(group: Group): number | null {
   let next = Number.POSITIVE_INFINITY
-  if (mayEnd(group) && group.offsets.size === 0) next = group.stateSinceMs
+  if (mayExpireGroup(group) && group.offsets.size === 0) next = group.stateSinceMs
   for (const { topic, value } of eachOffset(group.offsets)) next = Math.min(next, expiryMs(group, topic, value))
   return next === Number.POSITIVE_INFINITY ? null : next
 }
@@ -50,7 +50,7 @@ export function isSubscribed(group: Group, topic: string): boolean {
  * Whether the group may be deleted by expiry: it has no members or pending members, no writes in flight and no staged
  * offsets.
  */
-export function mayEnd(group: Group): boolean {
+export function mayExpireGroup(group: Group): boolean {
   const isIdle = group.pending.size === 0 && group.writes.size === 0 && group.staged.size === 0
   return group.state === 'Empty' && isIdle && (group.membership?.mayExpire ?? group.stored !== null)
 }

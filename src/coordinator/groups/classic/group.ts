@@ -11,17 +11,26 @@ import { join } from './join.ts'
 import { restore } from './load.ts'
 import { storedGroup } from './members.ts'
 import { commit, deleteGroup, deleteOffsets, expire, topicDeleted } from './offsets.ts'
-import { askMembership, joinOtherKind, leaveOtherKind, loadOtherKind, stepOf } from './other-kinds.ts'
+import { dispatchToMembership, joinOtherKind, leaveOtherKind, loadOtherKind, stepOf } from './other-kinds.ts'
 import { onJoinTimer, onSyncTimer } from './rebalance.ts'
 import { endSessions, heartbeat, leave } from './sessions.ts'
 import type { Group } from './state.ts'
-import { answer, answerSync, failJoin, finishSync, refuseJoin, startTurn, type Turn, write } from './step-context.ts'
+import {
+  failJoin,
+  finishSync,
+  refuseJoin,
+  respond,
+  respondToSync,
+  type StepContext,
+  startStep,
+  write,
+} from './step-context.ts'
 import { sync } from './sync.ts'
 import { refuse, settle } from './writes.ts'
 
 /** Advances the group by one event. The driver performs the effects in order. */
 export function stepGroup(group: Group, event: GroupEvent): GroupEffect[] {
-  const turn = startTurn(group, event.at)
+  const turn = startStep(group, event.at)
   const error = refusalOf(group, event)
   if (error === 'NONE') perform(turn, event)
   else refuseRequest(turn, event, error)
@@ -42,11 +51,11 @@ export function nextDeadlineMs(group: Group): number | null {
   return next === Number.POSITIVE_INFINITY ? null : next
 }
 
-function perform(turn: Turn, event: GroupEvent): void {
+function perform(turn: StepContext, event: GroupEvent): void {
   const membership = turn.group.state === 'Dead' ? null : turn.group.membership
   switch (event.do) {
     case 'ask':
-      askMembership(turn, event)
+      dispatchToMembership(turn, event)
       return
     case 'join':
       if (membership === null) join(turn, event.request, event.join, event.uuid)
@@ -58,7 +67,7 @@ function perform(turn: Turn, event: GroupEvent): void {
       return
     case 'heartbeat':
       if (membership?.classicMembers === undefined) heartbeat(turn, event.request, event.heartbeat)
-      else answer(turn, event.request, membership.classicMembers.heartbeat(stepOf(turn, membership), event.heartbeat))
+      else respond(turn, event.request, membership.classicMembers.heartbeat(stepOf(turn, membership), event.heartbeat))
       return
     case 'leave':
       if (membership === null) leave(turn, event.request, event.leave)
@@ -102,7 +111,7 @@ function perform(turn: Turn, event: GroupEvent): void {
   }
 }
 
-function onTime(turn: Turn): void {
+function onTime(turn: StepContext): void {
   const { group, at } = turn
   const nowMs = at.monotonicMs
   if (group.joinTimer !== null && group.joinTimer.endMs <= nowMs) onJoinTimer(turn)
@@ -138,29 +147,29 @@ function refusalOf(group: Group, event: GroupEvent): KafkaErrorName {
   }
 }
 
-function refuseRequest(turn: Turn, event: GroupEvent, error: KafkaErrorName): void {
+function refuseRequest(turn: StepContext, event: GroupEvent, error: KafkaErrorName): void {
   switch (event.do) {
     case 'ask':
-      answer(turn, event.request, { response: refusal(error) })
+      respond(turn, event.request, { response: refusal(error) })
       return
     case 'join':
       refuseJoin(turn, event.request, event.join.memberId, error)
       return
     case 'sync':
-      answerSync(turn, event.request, error, null)
+      respondToSync(turn, event.request, error, null)
       return
     case 'heartbeat':
     case 'delete':
-      answer(turn, event.request, { error })
+      respond(turn, event.request, { error })
       return
     case 'leave':
-      answer(turn, event.request, { error, members: [] })
+      respond(turn, event.request, { error, members: [] })
       return
     case 'commit':
-      answer(turn, event.request, { errors: event.commit.offsets.map(() => error) })
+      respond(turn, event.request, { errors: event.commit.offsets.map(() => error) })
       return
     case 'deleteOffsets':
-      answer(turn, event.request, { error, partitions: [] })
+      respond(turn, event.request, { error, partitions: [] })
       return
     case 'topicDeleted':
     case 'loaded':
@@ -179,7 +188,7 @@ function refuseRequest(turn: Turn, event: GroupEvent, error: KafkaErrorName): vo
  * Fails all pending requests with `error`. Writes in flight may still become durable, but this coordinator will not
  * confirm them.
  */
-function close(turn: Turn, error: KafkaErrorName): void {
+function close(turn: StepContext, error: KafkaErrorName): void {
   const { group } = turn
   for (const member of group.members.values()) {
     failJoin(turn, member, member.memberId, error)
@@ -198,14 +207,14 @@ function close(turn: Turn, error: KafkaErrorName): void {
  * Ends a step. A group that lost its last member in this step is written as empty, and the LeaveGroup response waits
  * until that write is durable.
  */
-function finish(turn: Turn): void {
+function finish(turn: StepContext): void {
   const { group, leave: left } = turn
   if (group.membership?.exists === false && group.writes.size === 0) group.membership = null
   if (turn.emptied) {
     const then = left === null ? { of: 'nothing' as const } : { of: 'leave' as const, ...left }
     write(turn, [{ of: 'group', groupId: group.groupId, value: storedGroup(group) }], then)
   } else if (left !== null) {
-    answer(turn, left.request, left.answer)
+    respond(turn, left.request, left.answer)
   }
 }
 

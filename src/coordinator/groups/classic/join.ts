@@ -10,6 +10,7 @@ import type { RequestNumber } from './events.ts'
 import {
   dismiss,
   forgetPending,
+  hasSameProtocols,
   isSupported,
   isTooLarge,
   memberError,
@@ -17,7 +18,6 @@ import {
   putMember,
   putPending,
   replaceMember,
-  saysTheSame,
   selectProtocol,
   storedGroup,
   topicsOf,
@@ -26,22 +26,22 @@ import {
 import { completeIfAllJoined, rebalance } from './rebalance.ts'
 import type { AfterWrite, Group, Member } from './state.ts'
 import {
-  answer,
   awaitJoin,
   emptyJoinAnswer,
   endSessionAt,
   membersForLeader,
   nameOf,
   refuseJoin,
-  type Turn,
+  reportNews,
+  respond,
+  respondWithGeneration,
+  type StepContext,
   takeJoin,
-  tell,
-  tellGeneration,
   touch,
   write,
 } from './step-context.ts'
 
-export function join(turn: Turn, request: RequestNumber, asked: JoinRequest, uuid: string): void {
+export function join(turn: StepContext, request: RequestNumber, asked: JoinRequest, uuid: string): void {
   const { group } = turn
   const { memberId } = asked
   const { sessionMinMs, sessionMaxMs } = group.settings
@@ -84,7 +84,7 @@ function hasRoomFor(group: Group, memberId: string): boolean {
   }
 }
 
-function turnAway(turn: Turn, memberId: string): void {
+function turnAway(turn: StepContext, memberId: string): void {
   const { group } = turn
   const member = group.members.get(memberId)
   if (member === undefined && !group.pending.has(memberId)) return
@@ -93,7 +93,7 @@ function turnAway(turn: Turn, memberId: string): void {
   completeIfAllJoined(turn)
 }
 
-function joinAsNew(turn: Turn, request: RequestNumber, asked: JoinRequest, uuid: string): void {
+function joinAsNew(turn: StepContext, request: RequestNumber, asked: JoinRequest, uuid: string): void {
   const { instanceId } = asked
   const memberId = `${instanceId ?? asked.clientId}-${uuid}`
   if (instanceId !== null) {
@@ -109,7 +109,7 @@ function joinAsNew(turn: Turn, request: RequestNumber, asked: JoinRequest, uuid:
 }
 
 /** Registers a pending member id, which stays valid for the member's session timeout. */
-function expectMember(turn: Turn, memberId: string, sessionMs: number): void {
+function expectMember(turn: StepContext, memberId: string, sessionMs: number): void {
   const { group, at } = turn
   makeRoomForId(group, memberId)
   const endMs = at.monotonicMs + sessionMs
@@ -125,13 +125,13 @@ function makeRoomForId(group: Group, memberId: string): void {
   }
 }
 
-function addMember(turn: Turn, request: RequestNumber, asked: JoinRequest, memberId: string): void {
+function addMember(turn: StepContext, request: RequestNumber, asked: JoinRequest, memberId: string): void {
   const { group, at } = turn
   const member = memberOf(asked, memberId)
   member.isNew = true
   if (group.state === 'PreparingRebalance' && group.stateBefore === 'Empty') group.newMemberCame = true
   putMember(group, member, asked.protocolType)
-  tell(turn, { of: 'joined', member: nameOf(member) })
+  reportNews(turn, { of: 'joined', member: nameOf(member) })
   awaitJoin(turn, member, request)
   // A new member cannot heartbeat while its join is pending, so it gets a separate timeout. It needs one, because its
   // client may have given up and joined again under another id.
@@ -139,14 +139,14 @@ function addMember(turn: Turn, request: RequestNumber, asked: JoinRequest, membe
   rebalance(turn)
 }
 
-function joinAsKnown(turn: Turn, request: RequestNumber, asked: JoinRequest): void {
+function joinAsKnown(turn: StepContext, request: RequestNumber, asked: JoinRequest): void {
   const { group } = turn
   const { memberId } = asked
   const error = memberError(group, asked)
   const member = group.members.get(memberId)
   if (error !== 'NONE' || member === undefined)
     refuseJoin(turn, request, memberId, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error)
-  else if (isInGenerationAlready(group, member, asked)) tellGeneration(turn, request, member)
+  else if (isInGenerationAlready(group, member, asked)) respondWithGeneration(turn, request, member)
   else joinAgain(turn, request, asked, member)
 }
 
@@ -156,18 +156,24 @@ function joinAsKnown(turn: Turn, request: RequestNumber, asked: JoinRequest): vo
  * member's metadata shows, such as a topic's partition count.
  */
 function isInGenerationAlready(group: Group, member: Member, asked: JoinRequest): boolean {
-  if (!saysTheSame(member, asked.protocols)) return false
+  if (!hasSameProtocols(member, asked.protocols)) return false
   if (group.state === 'Stable') return group.leader !== member.memberId
   return group.state === 'CompletingRebalance'
 }
 
-function joinAgain(turn: Turn, request: RequestNumber, asked: JoinRequest, member: Member): void {
+function joinAgain(turn: StepContext, request: RequestNumber, asked: JoinRequest, member: Member): void {
   updateMember(turn.group, member, asked)
   awaitJoin(turn, member, request)
   rebalance(turn)
 }
 
-function replaceStatic(turn: Turn, request: RequestNumber, asked: JoinRequest, former: Member, memberId: string): void {
+function replaceStatic(
+  turn: StepContext,
+  request: RequestNumber,
+  asked: JoinRequest,
+  former: Member,
+  memberId: string,
+): void {
   const { group } = turn
   const formerLeader = group.leader
   const member: Member = {
@@ -177,8 +183,8 @@ function replaceStatic(turn: Turn, request: RequestNumber, asked: JoinRequest, f
     assignment: former.assignment,
   }
   replaceMember(turn, former, member)
-  tell(turn, { of: 'gone', member: nameOf(former), why: 'replaced', reason: null })
-  tell(turn, { of: 'joined', member: nameOf(member) })
+  reportNews(turn, { of: 'gone', member: nameOf(former), why: 'replaced', reason: null })
+  reportNews(turn, { of: 'joined', member: nameOf(member) })
   awaitJoin(turn, member, request)
   if (group.state !== 'Stable' || group.protocol !== selectProtocol(group)) {
     rebalance(turn)
@@ -199,14 +205,14 @@ function replaceStatic(turn: Turn, request: RequestNumber, asked: JoinRequest, f
  * The static member's new id is durable, so its join is completed. If a rebalance began meanwhile, the member counts as
  * joined, and that rebalance responds instead.
  */
-export function staticMemberStored(turn: Turn, then: StaticMemberWrite): void {
+export function staticMemberStored(turn: StepContext, then: StaticMemberWrite): void {
   const { group } = turn
   const member = group.members.get(then.memberId)
   if (!isStillHeld(group, then) || member === undefined) return
   takeJoin(turn, member)
   touch(turn, member)
   const isLeader = group.leader === then.memberId
-  answer(turn, then.request, {
+  respond(turn, then.request, {
     ...emptyJoinAnswer,
     generation: group.generation,
     protocolType: group.protocolType,
@@ -221,7 +227,7 @@ export function staticMemberStored(turn: Turn, then: StaticMemberWrite): void {
 }
 
 /** The write failed, so the static member reverts to its previous member id, which is the one in the log. */
-export function staticMemberFailed(turn: Turn, then: StaticMemberWrite, error: KafkaErrorName) {
+export function staticMemberFailed(turn: StepContext, then: StaticMemberWrite, error: KafkaErrorName) {
   const { group } = turn
   const member = group.members.get(then.memberId)
   if (!isStillHeld(group, then) || member === undefined) return

@@ -8,9 +8,9 @@ import type { StoredMember } from '../model/group-record.ts'
 import { putMember, topicsOf } from './members.ts'
 import { rebalance } from './rebalance.ts'
 import type { Member } from './state.ts'
-import { type Turn, touch } from './step-context.ts'
+import { type StepContext, touch } from './step-context.ts'
 
-export function restore(turn: Turn): void {
+export function restore(turn: StepContext): void {
   const { group } = turn
   const { stored } = group
   invariant(group.members.size === 0 && group.state === 'Empty', 'a group is loaded before it lives')

@@ -4,14 +4,14 @@
  * members.
  */
 import { invariant } from '../../../base/invariant.ts'
-import type { Farewell } from '../../../engine/api/events.ts'
+import type { MemberRemovalReason } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { StoredGroup } from '../model/group-record.ts'
 import type { GroupProtocol, JoinRequest } from '../model/requests.ts'
 import { consumerProtocol } from './expiry.ts'
 import { metadataOf } from './queries.ts'
 import type { Group, Member } from './state.ts'
-import { failJoin, finishSync, nameOf, type Turn, tell } from './step-context.ts'
+import { failJoin, finishSync, nameOf, reportNews, type StepContext } from './step-context.ts'
 import { subscribedTopics } from './subscription.ts'
 
 export const noAssignment = Buffer.alloc(0)
@@ -55,8 +55,13 @@ export function putMember(group: Group, member: Member, protocolType: string): v
 }
 
 /** Removes a member, and fails its pending JoinGroup and SyncGroup with UNKNOWN_MEMBER_ID. */
-export function dismiss(turn: Turn, member: Member, why: Farewell, reason: string | null = null): void {
-  tell(turn, { of: 'gone', member: nameOf(member), why, reason })
+export function dismiss(
+  turn: StepContext,
+  member: Member,
+  why: MemberRemovalReason,
+  reason: string | null = null,
+): void {
+  reportNews(turn, { of: 'gone', member: nameOf(member), why, reason })
   failJoin(turn, member, '', 'UNKNOWN_MEMBER_ID')
   finishSync(turn, member, 'UNKNOWN_MEMBER_ID')
   removeMember(turn.group, member)
@@ -76,7 +81,7 @@ export function removeMember(group: Group, member: Member): void {
  * Replaces a static member with a new one under a new member id. The new member inherits the leadership and the duty to
  * sync. The former member's pending requests are fenced: if two clients use one instance id, the newer one wins.
  */
-export function replaceMember(turn: Turn, former: Member, member: Member): void {
+export function replaceMember(turn: StepContext, former: Member, member: Member): void {
   const { group } = turn
   const wasLeader = group.leader === former.memberId
   const wasUnsynced = group.unsynced.has(former.memberId)
@@ -168,7 +173,7 @@ export function isSupported(group: Group, join: JoinRequest): boolean {
 }
 
 /** Whether the protocols and their metadata equal those that the member sent before. */
-export function saysTheSame(member: Member, protocols: readonly GroupProtocol[]): boolean {
+export function hasSameProtocols(member: Member, protocols: readonly GroupProtocol[]): boolean {
   return (
     member.protocols.length === protocols.length &&
     member.protocols.every((own, i) => {

@@ -9,12 +9,12 @@ import type { CommittedOffset, GroupRecord } from '../model/group-record.ts'
 import type { CommitRequest, OffsetToCommit, TopicPartition } from '../model/requests.ts'
 import { eachOffset, isUnstable } from './durable.ts'
 import type { Moment, RequestNumber } from './events.ts'
-import { consumerProtocol, expiryMs, isSubscribed, mayEnd } from './expiry.ts'
+import { consumerProtocol, expiryMs, isSubscribed, mayExpireGroup } from './expiry.ts'
 import { forgetPending, memberError } from './members.ts'
 import { exists, type Group } from './state.ts'
-import { answer, type Turn, touch, write } from './step-context.ts'
+import { respond, type StepContext, touch, write } from './step-context.ts'
 
-export function commit(turn: Turn, request: RequestNumber, asked: CommitRequest): void {
+export function commit(turn: StepContext, request: RequestNumber, asked: CommitRequest): void {
   const { group, at } = turn
   const { producer = null } = asked
   const error =
@@ -28,7 +28,7 @@ export function commit(turn: Turn, request: RequestNumber, asked: CommitRequest)
   const records = asked.offsets
     .filter((_, i) => errors[i] === 'NONE')
     .map(one => offsetRecord(group, one, asked.retentionMs, at))
-  if (records.length === 0) answer(turn, request, { errors })
+  if (records.length === 0) respond(turn, request, { errors })
   else write(turn, records, { of: 'commit', request, errors }, producer)
 }
 
@@ -78,11 +78,11 @@ function offsetRecord(
  * OffsetDelete. In an active group of consumers, only the offsets of unsubscribed topics may be deleted. Other active
  * groups are refused, because their subscriptions are unknown.
  */
-export function deleteOffsets(turn: Turn, request: RequestNumber, partitions: readonly TopicPartition[]): void {
+export function deleteOffsets(turn: StepContext, request: RequestNumber, partitions: readonly TopicPartition[]): void {
   const { group } = turn
   const error = deleteOffsetsError(group)
   if (error !== 'NONE') {
-    answer(turn, request, { error, partitions: [] })
+    respond(turn, request, { error, partitions: [] })
     return
   }
   const errors = partitions.map(({ topic }) => (isSubscribed(group, topic) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE'))
@@ -90,7 +90,7 @@ export function deleteOffsets(turn: Turn, request: RequestNumber, partitions: re
   const records = partitions
     .filter((one, i) => errors[i] === 'NONE' && held.get(one.topic)?.has(one.partition))
     .map(one => tombstone(group, one))
-  if (records.length === 0) answer(turn, request, { error, partitions: errors })
+  if (records.length === 0) respond(turn, request, { error, partitions: errors })
   else write(turn, records, { of: 'deleteOffsets', request, errors })
 }
 
@@ -100,7 +100,7 @@ function deleteOffsetsError(group: Group): KafkaErrorName {
   return live && group.protocolType !== consumerProtocol ? 'NON_EMPTY_GROUP' : 'NONE'
 }
 
-export function topicDeleted(turn: Turn, topic: string, topicId: TopicId): void {
+export function topicDeleted(turn: StepContext, topic: string, topicId: TopicId): void {
   const { group } = turn
   const records: GroupRecord[] = []
   for (const [partition, value] of newestOffsets(group, topic))
@@ -119,22 +119,22 @@ function newestOffsets(group: Group, topic: string): Map<number, CommittedOffset
 }
 
 /** Deletes the group if it has no members. It accepts no more requests, and is gone when the tombstones are durable. */
-export function deleteGroup(turn: Turn, request: RequestNumber): void {
+export function deleteGroup(turn: StepContext, request: RequestNumber): void {
   const { group } = turn
   if (!exists(group)) {
-    answer(turn, request, { error: 'GROUP_ID_NOT_FOUND' })
+    respond(turn, request, { error: 'GROUP_ID_NOT_FOUND' })
   } else if (group.state !== 'Empty' || group.membership?.hasMembers) {
-    answer(turn, request, { error: 'NON_EMPTY_GROUP' })
+    respond(turn, request, { error: 'NON_EMPTY_GROUP' })
   } else if (group.membership?.isWriting) {
-    answer(turn, request, { error: 'COORDINATOR_NOT_AVAILABLE' })
+    respond(turn, request, { error: 'COORDINATOR_NOT_AVAILABLE' })
   } else {
     const records = recordsOfTheEnd(group)
     group.state = 'Dead'
     if (records.length > 0) {
       write(turn, records, { of: 'delete', request })
     } else {
-      buried(group)
-      answer(turn, request, { error: 'NONE' })
+      onGroupDeleted(group)
+      respond(turn, request, { error: 'NONE' })
     }
   }
 }
@@ -163,7 +163,7 @@ export function hasStoredGeneration(group: Group): boolean {
  * Completes a group's deletion once it is durable. Pending member ids become invalid. If transactions have staged
  * offsets, or committed some while the deletion was being written, a new empty group starts with those offsets.
  */
-export function buried(group: Group): void {
+export function onGroupDeleted(group: Group): void {
   group.membership = null
   for (const memberId of group.pending.keys()) forgetPending(group, memberId)
   if (group.staged.size === 0 && group.offsets.size === 0) return
@@ -174,7 +174,7 @@ export function buried(group: Group): void {
 }
 
 /** The deletion could not be written, so the group returns to the state Empty. */
-export function revived(group: Group): void {
+export function onGroupDeletionFailed(group: Group): void {
   group.state = 'Empty'
 }
 
@@ -182,7 +182,7 @@ export function revived(group: Group): void {
  * Deletes the offsets that are past their retention. It skips partitions with any write in flight, and those that a
  * transaction may still commit.
  */
-export function expire(turn: Turn): void {
+export function expire(turn: StepContext): void {
   const { group, at } = turn
   const busy = keysUnderWay(group)
   const records: GroupRecord[] = []
@@ -193,7 +193,7 @@ export function expire(turn: Turn): void {
     if (due) records.push(tombstone(group, { topic, partition }))
     else kept += 1
   }
-  if (kept === 0 && mayEnd(group)) {
+  if (kept === 0 && mayExpireGroup(group)) {
     group.state = 'Dead'
     write(turn, records.concat(membershipTombstones(group)), { of: 'delete', request: null })
   } else if (records.length > 0) {

@@ -20,21 +20,25 @@ import { forgetPending, removeMember, storedGroup } from './members.ts'
 import { hasStoredGeneration } from './offsets.ts'
 import { leave } from './sessions.ts'
 import { exists, type Group } from './state.ts'
-import { answer, failJoin, finishSync, refuseJoin, type Turn, tell, write } from './step-context.ts'
+import { failJoin, finishSync, refuseJoin, reportNews, respond, type StepContext, write } from './step-context.ts'
 
-export function stepOf(turn: Turn, membership: Membership): Step {
+export function stepOf(turn: StepContext, membership: Membership): Step {
   return {
     at: turn.at,
-    respond: (request, response) => answer(turn, request, { response }),
+    respond: (request, response) => respond(turn, request, { response }),
     write(records, done) {
       if (turn.group.converting === membership) writeConversion(turn, membership, records, done)
       else write(turn, records, { of: 'membership', membership, done })
     },
-    tell: news => tell(turn, news),
+    tell: news => reportNews(turn, news),
   }
 }
 
-function writeConversion(turn: Turn, membership: Membership, ...[records, done]: Parameters<Step['write']>): void {
+function writeConversion(
+  turn: StepContext,
+  membership: Membership,
+  ...[records, done]: Parameters<Step['write']>
+): void {
   const { group } = turn
   const { groupId, stored } = group
   const generation: GroupRecord[] = stored === null ? [] : [{ of: 'group', groupId, value: stored }]
@@ -48,7 +52,7 @@ function writeConversion(turn: Turn, membership: Membership, ...[records, done]:
   })
 }
 
-export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask' }>): void {
+export function dispatchToMembership(turn: StepContext, asked: Extract<GroupEvent, { do: 'ask' }>): void {
   const { group } = turn
   const former = group.membership
   if (former?.type === asked.type) {
@@ -58,11 +62,11 @@ export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask'
   const membership = asked.create?.() ?? null
   const problem = membership === null ? whyNotOfKind(group, asked.type) : takeOver(turn, membership)
   if (membership === null || problem !== null) {
-    answer(turn, asked.request, { response: refusal('GROUP_ID_NOT_FOUND', problem) })
+    respond(turn, asked.request, { response: refusal('GROUP_ID_NOT_FOUND', problem) })
     return
   }
   if (former?.isWriting) {
-    answer(turn, asked.request, { response: refusal('COORDINATOR_NOT_AVAILABLE') })
+    respond(turn, asked.request, { response: refusal('COORDINATOR_NOT_AVAILABLE') })
     return
   }
   const { lastWrite } = group
@@ -83,7 +87,7 @@ export function askMembership(turn: Turn, asked: Extract<GroupEvent, { do: 'ask'
  * Passes the classic group's members, if any, to a new membership. Returns why the membership cannot take over the
  * group, or null. Does not change the group itself.
  */
-export function takeOver(turn: Turn, membership: Membership): string | null {
+export function takeOver(turn: StepContext, membership: Membership): string | null {
   const { group } = turn
   if (!exists(group) || (membership.isConvertible && mayGiveWay(group))) return null
   if (group.membership !== null || membership.classicMembers === undefined) return whyNotOfKind(group, membership.type)
@@ -105,7 +109,7 @@ export function takeOver(turn: Turn, membership: Membership): string | null {
  * Removes the classic members. Those with pending requests get REBALANCE_IN_PROGRESS and rejoin, which then reaches the
  * new membership.
  */
-function handOverMembers(turn: Turn): void {
+function handOverMembers(turn: StepContext): void {
   const { group } = turn
   for (const member of [...group.members.values()]) {
     failJoin(turn, member, member.memberId, 'REBALANCE_IN_PROGRESS')
@@ -123,7 +127,7 @@ export function whyNotOfKind(group: Group, type: Membership['type']): string {
 }
 
 /** JoinGroup for a non-classic group. It turns an empty consumer or streams group into a classic one. */
-export function joinOtherKind(turn: Turn, former: Membership, asked: Extract<GroupEvent, { do: 'join' }>): void {
+export function joinOtherKind(turn: StepContext, former: Membership, asked: Extract<GroupEvent, { do: 'join' }>): void {
   const { group } = turn
   if (former.hasMembers && former.classicMembers !== undefined) {
     const { memberId, instanceId, clientId, sessionTimeoutMs } = asked.join
@@ -153,7 +157,11 @@ export function joinOtherKind(turn: Turn, former: Membership, asked: Extract<Gro
   removeRecords(turn, former)
 }
 
-export function leaveOtherKind(turn: Turn, membership: Membership, asked: Extract<GroupEvent, { do: 'leave' }>): void {
+export function leaveOtherKind(
+  turn: StepContext,
+  membership: Membership,
+  asked: Extract<GroupEvent, { do: 'leave' }>,
+): void {
   if (membership.leave === undefined) leave(turn, asked.request, asked.leave)
   else membership.leave(stepOf(turn, membership), asked.leave, (step, left) => step.respond(asked.request, left))
 }
@@ -174,7 +182,7 @@ export function applyKindRecord(group: Group, record: KindRecord, type: string, 
  * Finishes the load of a non-classic group. If a classic generation is still stored, the conversion was interrupted,
  * and the classic group is restored.
  */
-export function loadOtherKind(turn: Turn, membership: Membership): void {
+export function loadOtherKind(turn: StepContext, membership: Membership): void {
   if (turn.group.stored === null) {
     membership.loaded(stepOf(turn, membership))
   } else {
@@ -187,7 +195,7 @@ function mayGiveWay({ membership, state }: Group): boolean {
   return membership === null ? state === 'Empty' : membership.isConvertible && !membership.hasMembers
 }
 
-function removeRecords(turn: Turn, former: Membership): void {
+function removeRecords(turn: StepContext, former: Membership): void {
   const tombstones = former.tombstones()
   if (tombstones.length > 0) write(turn, tombstones, nothing)
 }

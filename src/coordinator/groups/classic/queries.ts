@@ -2,7 +2,7 @@
 
 import type { TopicId } from '../../../base/ids.ts'
 import type { CommittedOffset } from '../model/group-record.ts'
-import type { DescribedGroup, FetchOffsetsAnswer, ListedGroup, TopicPartition } from '../model/requests.ts'
+import type { DescribedGroup, FetchOffsetsResult, ListedGroup, TopicPartition } from '../model/requests.ts'
 import { eachOffset, isUnstable } from './durable.ts'
 import type { Group, Member } from './state.ts'
 import { exists } from './state.ts'
@@ -79,7 +79,7 @@ export function fetchOffsets(
   partitions: readonly TopicPartition[] | null,
   isTopicGone: (topic: string, topicId: TopicId) => boolean = () => false,
   requireStable = false,
-): FetchOffsetsAnswer {
+): FetchOffsetsResult {
   const there = ({ topic, partition }: TopicPartition) => {
     const value = group.offsets.get(topic)?.get(partition)
     return value === undefined || isTopicGone(topic, value.topicId) ? undefined : value

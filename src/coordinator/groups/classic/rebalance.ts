@@ -8,7 +8,7 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ClassicState } from '../model/requests.ts'
 import { allJoined, assignTo, dismiss, noAssignment, rebalanceTimeoutMs, selectProtocol, topicsOf } from './members.ts'
 import type { Group, JoinTimer } from './state.ts'
-import { finishSync, type Turn, takeJoin, tell, tellGeneration, touch } from './step-context.ts'
+import { finishSync, reportNews, respondWithGeneration, type StepContext, takeJoin, touch } from './step-context.ts'
 
 /**
  * The minimum delay before checking again whether a member has joined, so that rebalance timeouts of zero do not cause
@@ -17,12 +17,12 @@ import { finishSync, type Turn, takeJoin, tell, tellGeneration, touch } from './
 const postponeMinMs = 1_000
 
 /** Called when a member joins, leaves or changes its protocols. Starts a rebalance, or advances the one in progress. */
-export function rebalance(turn: Turn): void {
+export function rebalance(turn: StepContext): void {
   if (turn.group.state === 'PreparingRebalance') completeIfAllJoined(turn)
   else prepare(turn)
 }
 
-function prepare(turn: Turn): void {
+function prepare(turn: StepContext): void {
   const { group, at } = turn
   const initial = group.state === 'Empty'
   if (group.state === 'CompletingRebalance') resetAssignments(turn, 'REBALANCE_IN_PROGRESS')
@@ -45,7 +45,7 @@ function initialTimer(group: Group, nowMs: number): JoinTimer {
 }
 
 /** An initial rebalance waits out its delay even if all known members have joined. */
-export function completeIfAllJoined(turn: Turn): void {
+export function completeIfAllJoined(turn: StepContext): void {
   const { group } = turn
   if (group.state !== 'PreparingRebalance' || group.stateBefore === 'Empty') return
   if (allJoined(group)) completeJoin(turn)
@@ -54,7 +54,7 @@ export function completeIfAllJoined(turn: Turn): void {
 /**
  * Called when an awaited member has timed out. If all others have joined, the rebalance completes, even an initial one.
  */
-export function completeWithoutMissing(turn: Turn): void {
+export function completeWithoutMissing(turn: StepContext): void {
   if (turn.group.state === 'PreparingRebalance' && allJoined(turn.group)) completeJoin(turn)
 }
 
@@ -62,7 +62,7 @@ export function completeWithoutMissing(turn: Turn): void {
  * The join timeout has expired. The join phase completes, unless this is an initial rebalance that a new member has
  * extended.
  */
-export function onJoinTimer(turn: Turn): void {
+export function onJoinTimer(turn: StepContext): void {
   const { group, at } = turn
   const timer = nextInitialTimer(group, at.monotonicMs)
   group.newMemberCame = false
@@ -84,7 +84,7 @@ function nextInitialTimer(group: Group, nowMs: number): JoinTimer | null {
  * Static members stay until their session expires, because they may just be restarting. If only such members are left,
  * there is no leader yet, and the rebalance keeps waiting.
  */
-function completeJoin(turn: Turn): void {
+function completeJoin(turn: StepContext): void {
   const { group, at } = turn
   group.joinTimer = null
   for (const member of [...group.members.values()])
@@ -113,7 +113,7 @@ function electJoinedLeader(group: Group): boolean {
   return false
 }
 
-function nextGeneration(turn: Turn): void {
+function nextGeneration(turn: StepContext): void {
   const { group, at } = turn
   group.generation += 1
   group.protocol = selectProtocol(group)
@@ -122,7 +122,7 @@ function nextGeneration(turn: Turn): void {
   forgetSync(group)
   for (const member of group.members.values()) {
     const request = takeJoin(turn, member)
-    if (request !== null) tellGeneration(turn, request, member)
+    if (request !== null) respondWithGeneration(turn, request, member)
     touch(turn, member)
     member.isNew = false
     group.unsynced.add(member.memberId)
@@ -131,7 +131,7 @@ function nextGeneration(turn: Turn): void {
   tellRebalanced(turn)
 }
 
-function becomeEmpty(turn: Turn): void {
+function becomeEmpty(turn: StepContext): void {
   const { group } = turn
   group.generation += 1
   group.protocol = null
@@ -143,13 +143,13 @@ function becomeEmpty(turn: Turn): void {
   tellRebalanced(turn)
 }
 
-function tellRebalanced(turn: Turn): void {
+function tellRebalanced(turn: StepContext): void {
   const { generation, members, protocol } = turn.group
-  tell(turn, { of: 'rebalanced', generation, members: members.size, protocol })
+  reportNews(turn, { of: 'rebalanced', generation, members: members.size, protocol })
 }
 
 /** Removes the members that joined but did not send SyncGroup in time. */
-export function onSyncTimer(turn: Turn): void {
+export function onSyncTimer(turn: StepContext): void {
   const { group } = turn
   invariant(group.unsynced.size > 0, 'time runs while somebody has not asked')
   for (const memberId of [...group.unsynced]) {
@@ -172,7 +172,7 @@ function forgetSync(group: Group): void {
 }
 
 /** The leader's assignment is durable and takes effect. Every member with a pending SyncGroup gets its assignment. */
-export function stabilize(turn: Turn, assignments: ReadonlyMap<string, Buffer>): void {
+export function stabilize(turn: StepContext, assignments: ReadonlyMap<string, Buffer>): void {
   const { group } = turn
   group.assigning = false
   for (const member of group.members.values()) {
@@ -184,14 +184,14 @@ export function stabilize(turn: Turn, assignments: ReadonlyMap<string, Buffer>):
 }
 
 /** Abandons the generation's assignment. Pending SyncGroup requests get `error`, and their members must rejoin. */
-export function resetAssignments(turn: Turn, error: KafkaErrorName): void {
+export function resetAssignments(turn: StepContext, error: KafkaErrorName): void {
   for (const member of turn.group.members.values()) {
     assignTo(turn.group, member, noAssignment)
     if (finishSync(turn, member, error)) touch(turn, member)
   }
 }
 
-function transition(turn: Turn, state: ClassicState): void {
+function transition(turn: StepContext, state: ClassicState): void {
   const { group, at } = turn
   group.stateBefore = group.state
   group.state = state

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { JoinAnswer, JoinRequest } from '../model/requests.ts'
-import type { GroupAnswer, GroupEvent } from './events.ts'
+import type { JoinRequest, JoinResult } from '../model/requests.ts'
+import type { GroupEvent, GroupResponse } from './events.ts'
 import { nextDeadlineMs, stepGroup } from './group.ts'
 import { groupDefaults, newGroup } from './state.ts'
 import { subscription } from './testing/commands.ts'
@@ -24,7 +24,7 @@ describe('a group of ten thousand members', () => {
 
 class Crowd {
   readonly group = newGroup('g', groupDefaults, 0)
-  readonly answers = new Map<number, GroupAnswer>()
+  readonly answers = new Map<number, GroupResponse>()
   #nowMs = 0
   #requests = 0
 
@@ -33,11 +33,11 @@ class Crowd {
     const ids: string[] = []
     for (let i = 0; i < count; i++) {
       const request = this.#step({ do: 'join', join: joinOf(''), uuid: String(i) })
-      ids.push((this.answers.get(request) as JoinAnswer).memberId)
+      ids.push((this.answers.get(request) as JoinResult).memberId)
     }
     const requests = ids.map(id => this.#step({ do: 'join', join: joinOf(id), uuid: '' }))
     this.#step({ do: 'time' })
-    const [leader, ...others] = requests.map(request => this.answers.get(request) as JoinAnswer)
+    const [leader, ...others] = requests.map(request => this.answers.get(request) as JoinResult)
     assert.equal(leader?.members.length, count)
     assert.ok(others.every(({ error, generation }) => error === 'NONE' && generation === 1))
     return ids

@@ -6,13 +6,13 @@ import type { RequestNumber } from './events.ts'
 import { dismiss, forgetPending, memberError } from './members.ts'
 import { completeIfAllJoined, completeWithoutMissing, rebalance } from './rebalance.ts'
 import type { Group, Member } from './state.ts'
-import { answer, type Turn, touch } from './step-context.ts'
+import { respond, type StepContext, touch } from './step-context.ts'
 
-export function heartbeat(turn: Turn, request: RequestNumber, asked: HeartbeatRequest): void {
-  answer(turn, request, { error: beat(turn, asked) })
+export function heartbeat(turn: StepContext, request: RequestNumber, asked: HeartbeatRequest): void {
+  respond(turn, request, { error: beat(turn, asked) })
 }
 
-function beat(turn: Turn, asked: HeartbeatRequest): KafkaErrorName {
+function beat(turn: StepContext, asked: HeartbeatRequest): KafkaErrorName {
   const { group } = turn
   const error = memberError(group, asked)
   const member = group.members.get(asked.memberId)
@@ -23,7 +23,7 @@ function beat(turn: Turn, asked: HeartbeatRequest): KafkaErrorName {
 }
 
 /** Removes members whose sessions have expired, and pending member ids that no client rejoined with in time. */
-export function endSessions(turn: Turn): void {
+export function endSessions(turn: StepContext): void {
   const { group, at } = turn
   const nowMs = at.monotonicMs
   for (const [memberId, endMs] of [...group.pending])
@@ -33,7 +33,7 @@ export function endSessions(turn: Turn): void {
   group.sessionsCheckMs = firstSessionEndMs(group)
 }
 
-function endSession(turn: Turn, member: Member): void {
+function endSession(turn: StepContext, member: Member): void {
   const { group, at } = turn
   // Handling an earlier expiry may have removed this member, or restarted its session with a new generation.
   if (group.members.get(member.memberId) !== member) return
@@ -48,7 +48,7 @@ function endSession(turn: Turn, member: Member): void {
   goOnWithout(turn)
 }
 
-function goOnWithout(turn: Turn): void {
+function goOnWithout(turn: StepContext): void {
   const { state } = turn.group
   if (state === 'Stable' || state === 'CompletingRebalance') rebalance(turn)
   else completeWithoutMissing(turn)
@@ -62,7 +62,7 @@ function firstSessionEndMs(group: Group): number {
 }
 
 /** LeaveGroup. Each listed member gets its own result, and a single rebalance covers all of them. */
-export function leave(turn: Turn, request: RequestNumber, asked: LeaveRequest): void {
+export function leave(turn: StepContext, request: RequestNumber, asked: LeaveRequest): void {
   const members = asked.members.map(({ memberId, instanceId, reason }) => ({
     memberId,
     instanceId,
@@ -73,7 +73,12 @@ export function leave(turn: Turn, request: RequestNumber, asked: LeaveRequest): 
 }
 
 /** An operator may identify a static member by its instance id alone. */
-function removeOne(turn: Turn, memberId: string, instanceId: string | null, reason: string | null): KafkaErrorName {
+function removeOne(
+  turn: StepContext,
+  memberId: string,
+  instanceId: string | null,
+  reason: string | null,
+): KafkaErrorName {
   const { group } = turn
   if (memberId === '') {
     const member = group.members.get(group.statics.get(instanceId ?? '') ?? '')
@@ -88,7 +93,7 @@ function removeOne(turn: Turn, memberId: string, instanceId: string | null, reas
   return error
 }
 
-function goOnAfterLeave(turn: Turn): void {
+function goOnAfterLeave(turn: StepContext): void {
   const { state } = turn.group
   switch (state) {
     case 'Stable':

@@ -12,7 +12,7 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
 import type { CommittedOffset, GroupRecord, StoredGroup } from '../model/group-record.ts'
 import type { Membership, Step } from '../model/membership.ts'
-import type { ClassicState, GroupProtocol, LeaveAnswer } from '../model/requests.ts'
+import type { ClassicState, GroupProtocol, LeaveResult } from '../model/requests.ts'
 import type { RequestNumber } from './events.ts'
 
 /** The settings of classic groups. Comments give the names of the corresponding Kafka configs. */
@@ -124,7 +124,7 @@ export type AfterWrite =
       readonly former: Member
       readonly formerLeader: string | null
     }
-  | { readonly of: 'leave'; readonly request: RequestNumber; readonly answer: LeaveAnswer }
+  | { readonly of: 'leave'; readonly request: RequestNumber; readonly answer: LeaveResult }
   /** The write deletes the group. `request` is null if the group expired. */
   | { readonly of: 'delete'; readonly request: RequestNumber | null }
   | {

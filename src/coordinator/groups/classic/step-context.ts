@@ -7,12 +7,12 @@ import type { GroupNews, MemberName } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log.ts'
 import type { GroupRecord } from '../model/group-record.ts'
-import type { JoinAnswer, LeaveAnswer } from '../model/requests.ts'
-import type { GroupAnswer, GroupEffect, Moment, RequestNumber } from './events.ts'
+import type { JoinResult, LeaveResult } from '../model/requests.ts'
+import type { GroupEffect, GroupResponse, Moment, RequestNumber } from './events.ts'
 import { metadataOf } from './queries.ts'
 import type { AfterWrite, Group, Member } from './state.ts'
 
-export interface Turn {
+export interface StepContext {
   readonly group: Group
   readonly at: Moment
   readonly effects: GroupEffect[]
@@ -22,19 +22,19 @@ export interface Turn {
    * A LeaveGroup response. It is sent at the end of the step, or, if the step writes the empty group, when that write
    * is durable.
    */
-  leave: { readonly request: RequestNumber; readonly answer: LeaveAnswer } | null
+  leave: { readonly request: RequestNumber; readonly answer: LeaveResult } | null
 }
 
-export function startTurn(group: Group, at: Moment): Turn {
+export function startStep(group: Group, at: Moment): StepContext {
   return { group, at, effects: [], emptied: false, leave: null }
 }
 
-export function answer(turn: Turn, request: RequestNumber, given: GroupAnswer): void {
+export function respond(turn: StepContext, request: RequestNumber, given: GroupResponse): void {
   turn.effects.push({ do: 'answer', request, answer: given })
 }
 
 export function write(
-  turn: Turn,
+  turn: StepContext,
   records: readonly GroupRecord[],
   then: AfterWrite,
   producer: ProducerIdentity | null = null,
@@ -46,7 +46,7 @@ export function write(
   turn.effects.push({ do: 'write', write: group.lastWrite, records, producer })
 }
 
-export function tell(turn: Turn, news: GroupNews): void {
+export function reportNews(turn: StepContext, news: GroupNews): void {
   turn.effects.push({ do: 'tell', news })
 }
 
@@ -54,11 +54,11 @@ export function nameOf({ memberId, instanceId, clientId, clientHost }: MemberNam
   return { memberId, instanceId, clientId, clientHost }
 }
 
-export function refuseJoin(turn: Turn, request: RequestNumber, memberId: string, error: KafkaErrorName): void {
-  answer(turn, request, { ...emptyJoinAnswer, memberId, error })
+export function refuseJoin(turn: StepContext, request: RequestNumber, memberId: string, error: KafkaErrorName): void {
+  respond(turn, request, { ...emptyJoinAnswer, memberId, error })
 }
 
-export const emptyJoinAnswer: JoinAnswer = {
+export const emptyJoinAnswer: JoinResult = {
   error: 'NONE',
   generation: -1,
   protocolType: null,
@@ -73,9 +73,9 @@ export const emptyJoinAnswer: JoinAnswer = {
  * Sends a member the JoinGroup response for the current generation. The leader also gets the list of members to assign
  * partitions to.
  */
-export function tellGeneration(turn: Turn, request: RequestNumber, member: Member): void {
+export function respondWithGeneration(turn: StepContext, request: RequestNumber, member: Member): void {
   const { group } = turn
-  answer(turn, request, {
+  respond(turn, request, {
     error: 'NONE',
     generation: group.generation,
     protocolType: group.protocolType,
@@ -87,7 +87,7 @@ export function tellGeneration(turn: Turn, request: RequestNumber, member: Membe
   })
 }
 
-export function membersForLeader(group: Group): JoinAnswer['members'] {
+export function membersForLeader(group: Group): JoinResult['members'] {
   return Array.from(group.members.values(), member => ({
     memberId: member.memberId,
     instanceId: member.instanceId,
@@ -96,7 +96,7 @@ export function membersForLeader(group: Group): JoinAnswer['members'] {
 }
 
 /** Clears and returns the member's pending JoinGroup. Returns null if there is none. */
-export function takeJoin(turn: Turn, member: Member): RequestNumber | null {
+export function takeJoin(turn: StepContext, member: Member): RequestNumber | null {
   const request = member.joining
   if (request === null) return null
   member.joining = null
@@ -108,30 +108,35 @@ export function takeJoin(turn: Turn, member: Member): RequestNumber | null {
  * Makes `request` the member's pending JoinGroup. An earlier one that is still pending is failed, because the client
  * has given up on it.
  */
-export function awaitJoin(turn: Turn, member: Member, request: RequestNumber): void {
+export function awaitJoin(turn: StepContext, member: Member, request: RequestNumber): void {
   failJoin(turn, member, member.memberId, 'REBALANCE_IN_PROGRESS')
   member.joining = request
   turn.group.joiningCount += 1
 }
 
-export function failJoin(turn: Turn, member: Member, memberId: string, error: KafkaErrorName) {
+export function failJoin(turn: StepContext, member: Member, memberId: string, error: KafkaErrorName) {
   const request = takeJoin(turn, member)
   if (request !== null) refuseJoin(turn, request, memberId, error)
 }
 
 /** Responds to the member's pending SyncGroup with its assignment or with `error`. Returns false if none is pending. */
-export function finishSync(turn: Turn, member: Member, error: KafkaErrorName): boolean {
+export function finishSync(turn: StepContext, member: Member, error: KafkaErrorName): boolean {
   const request = member.syncing
   if (request === null) return false
   member.syncing = null
-  answerSync(turn, request, error, member)
+  respondToSync(turn, request, error, member)
   return true
 }
 
-export function answerSync(turn: Turn, request: RequestNumber, error: KafkaErrorName, member: Member | null): void {
+export function respondToSync(
+  turn: StepContext,
+  request: RequestNumber,
+  error: KafkaErrorName,
+  member: Member | null,
+): void {
   const { group } = turn
   const assigned = error === 'NONE' && member !== null
-  answer(turn, request, {
+  respond(turn, request, {
     error,
     protocolType: assigned ? group.protocolType : null,
     protocol: assigned ? group.protocol : null,
@@ -140,7 +145,7 @@ export function answerSync(turn: Turn, request: RequestNumber, error: KafkaError
 }
 
 /** Restarts the member's session timeout. */
-export function touch(turn: Turn, member: Member): void {
+export function touch(turn: StepContext, member: Member): void {
   endSessionAt(turn.group, member, turn.at.monotonicMs + member.sessionMs)
 }
 

@@ -9,20 +9,20 @@ import type { RequestNumber } from './events.ts'
 import { memberError, noAssignment, storedGroup } from './members.ts'
 import { noteSync, rebalance, resetAssignments, stabilize } from './rebalance.ts'
 import type { AfterWrite, Group, Member } from './state.ts'
-import { answerSync, finishSync, type Turn, touch, write } from './step-context.ts'
+import { finishSync, respondToSync, type StepContext, touch, write } from './step-context.ts'
 
-export function sync(turn: Turn, request: RequestNumber, asked: SyncRequest): void {
+export function sync(turn: StepContext, request: RequestNumber, asked: SyncRequest): void {
   const { group } = turn
   const error = syncError(group, asked)
   const member = group.members.get(asked.memberId)
   if (error !== 'NONE' || member === undefined) {
-    answerSync(turn, request, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error, null)
+    respondToSync(turn, request, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error, null)
     return
   }
   noteSync(group, member.memberId)
   if (group.state === 'Stable') {
     touch(turn, member)
-    answerSync(turn, request, 'NONE', member)
+    respondToSync(turn, request, 'NONE', member)
   } else {
     finishSync(turn, member, 'REBALANCE_IN_PROGRESS')
     member.syncing = request
@@ -55,7 +55,7 @@ function syncError(group: Group, asked: SyncRequest): KafkaErrorName {
  * Writes the leader's assignment. Members that it leaves out get an empty assignment, and entries for unknown members
  * are ignored.
  */
-function assign(turn: Turn, asked: SyncRequest): void {
+function assign(turn: StepContext, asked: SyncRequest): void {
   const { group } = turn
   const given = new Map<string, Buffer>()
   for (const { memberId, assignment } of asked.assignments)
@@ -91,18 +91,18 @@ type AssignmentWrite = Extract<AfterWrite, { of: 'assignment' }>
  * If another rebalance began meanwhile, the written assignment belongs to an old generation, and no member waits for
  * it.
  */
-export function assignmentStored(turn: Turn, then: AssignmentWrite): void {
+export function assignmentStored(turn: StepContext, then: AssignmentWrite): void {
   if (isAwaited(turn.group, then)) stabilize(turn, then.assignments)
 }
 
-export function assignmentFailed(turn: Turn, then: AssignmentWrite, error: KafkaErrorName): void {
+export function assignmentFailed(turn: StepContext, then: AssignmentWrite, error: KafkaErrorName): void {
   if (isAwaited(turn.group, then)) giveUpGeneration(turn, error)
 }
 
 /**
  * Abandons the generation without an assignment. Pending SyncGroup requests get `error`, and all members must rejoin.
  */
-function giveUpGeneration(turn: Turn, error: KafkaErrorName): void {
+function giveUpGeneration(turn: StepContext, error: KafkaErrorName): void {
   resetAssignments(turn, error)
   rebalance(turn)
 }

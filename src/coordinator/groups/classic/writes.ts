@@ -7,13 +7,13 @@ import { invariant, unreachable } from '../../../base/invariant.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { applyRecord } from './durable.ts'
 import { staticMemberFailed, staticMemberStored } from './join.ts'
-import { buried, revived } from './offsets.ts'
+import { onGroupDeleted, onGroupDeletionFailed } from './offsets.ts'
 import { stepOf } from './other-kinds.ts'
 import type { AfterWrite, PendingWrite } from './state.ts'
-import { answer, type Turn, tell } from './step-context.ts'
+import { reportNews, respond, type StepContext } from './step-context.ts'
 import { assignmentFailed, assignmentStored } from './sync.ts'
 
-export function settle(turn: Turn, number: number, outcome: KafkaErrorName): void {
+export function settle(turn: StepContext, number: number, outcome: KafkaErrorName): void {
   const { group } = turn
   const settled = group.writes.get(number)
   invariant(settled !== undefined && settled.outcome === null, 'a write comes back once')
@@ -26,7 +26,7 @@ export function settle(turn: Turn, number: number, outcome: KafkaErrorName): voi
   }
 }
 
-function stored(turn: Turn, { records, producer, then }: PendingWrite): void {
+function stored(turn: StepContext, { records, producer, then }: PendingWrite): void {
   for (const record of records) applyRecord(turn.group, record, producer)
   switch (then.of) {
     case 'nothing':
@@ -36,7 +36,7 @@ function stored(turn: Turn, { records, producer, then }: PendingWrite): void {
       then.done(stepOf(turn, then.membership), 'NONE')
       return
     case 'commit':
-      answer(turn, then.request, { errors: then.errors })
+      respond(turn, then.request, { errors: then.errors })
       return
     case 'assignment':
       assignmentStored(turn, then)
@@ -45,18 +45,18 @@ function stored(turn: Turn, { records, producer, then }: PendingWrite): void {
       staticMemberStored(turn, then)
       return
     case 'leave':
-      answer(turn, then.request, then.answer)
+      respond(turn, then.request, then.answer)
       return
     case 'expiry':
-      tell(turn, { of: 'expired', offsets: offsetsIn(records), isEnd: false })
+      reportNews(turn, { of: 'expired', offsets: offsetsIn(records), isEnd: false })
       return
     case 'delete':
-      buried(turn.group)
-      if (then.request !== null) answer(turn, then.request, { error: 'NONE', offsets: offsetsIn(records) })
-      else tell(turn, { of: 'expired', offsets: offsetsIn(records), isEnd: true })
+      onGroupDeleted(turn.group)
+      if (then.request !== null) respond(turn, then.request, { error: 'NONE', offsets: offsetsIn(records) })
+      else reportNews(turn, { of: 'expired', offsets: offsetsIn(records), isEnd: true })
       return
     case 'deleteOffsets':
-      answer(turn, then.request, { error: 'NONE', partitions: then.errors, offsets: offsetsIn(records) })
+      respond(turn, then.request, { error: 'NONE', partitions: then.errors, offsets: offsetsIn(records) })
       return
     default:
       unreachable(then)
@@ -67,7 +67,7 @@ function offsetsIn(records: PendingWrite['records']): number {
   return records.filter(record => record.of === 'offset').length
 }
 
-function failed(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
+function failed(turn: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'nothing':
     case 'expiry':
@@ -82,7 +82,7 @@ function failed(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
       staticMemberFailed(turn, then, error)
       return
     case 'delete':
-      revived(turn.group)
+      onGroupDeletionFailed(turn.group)
       refuse(turn, then, error)
       return
     case 'commit':
@@ -99,7 +99,7 @@ function failed(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
  * Fails the request that waits for a write which will not complete. JoinGroup and SyncGroup are not failed here,
  * because they are tracked on the members.
  */
-export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): void {
+export function refuse(turn: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'nothing':
     case 'expiry':
@@ -109,17 +109,17 @@ export function refuse(turn: Turn, then: AfterWrite, error: KafkaErrorName): voi
       return
     case 'commit': {
       const errors = then.errors.map(each => (each === 'NONE' ? error : each))
-      answer(turn, then.request, { errors })
+      respond(turn, then.request, { errors })
       return
     }
     case 'leave':
-      answer(turn, then.request, { error, members: [] })
+      respond(turn, then.request, { error, members: [] })
       return
     case 'delete':
-      if (then.request !== null) answer(turn, then.request, { error })
+      if (then.request !== null) respond(turn, then.request, { error })
       return
     case 'deleteOffsets':
-      answer(turn, then.request, { error, partitions: [] })
+      respond(turn, then.request, { error, partitions: [] })
       return
     default:
       unreachable(then)

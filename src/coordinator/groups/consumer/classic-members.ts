@@ -30,12 +30,12 @@ import {
   type Step,
 } from '../model/membership.ts'
 import type {
-  HeartbeatAnswer,
+  ClassicHeartbeatResult,
   HeartbeatRequest,
-  JoinAnswer,
   JoinRequest,
-  SyncAnswer,
+  JoinResult,
   SyncRequest,
+  SyncResult,
 } from '../model/requests.ts'
 import { type ClassicSubscription, encodeSubscription, readAssignment, readSubscription } from './classic-formats.ts'
 import type { ConsumerDetails } from './member.ts'
@@ -105,7 +105,7 @@ export class ClassicConsumers implements ClassicMembers {
     return group.inherit(step, epoch, members) ? null : 'the subscription of a member is too large'
   }
 
-  join(step: Step, request: Pending<JoinAnswer>, asked: JoinRequest, newMemberId: string): void {
+  join(step: Step, request: Pending<JoinResult>, asked: JoinRequest, newMemberId: string): void {
     const group = this.#group()
     const { instanceId, protocols } = asked
     const [protocol] = protocols
@@ -136,7 +136,7 @@ export class ClassicConsumers implements ClassicMembers {
       step.respond(request, known)
       return
     }
-    group.heartbeat<JoinAnswer>(step, request, {
+    group.heartbeat<JoinResult>(step, request, {
       memberId,
       instanceId,
       epoch: known?.current.epoch ?? joinEpoch,
@@ -159,7 +159,7 @@ export class ClassicConsumers implements ClassicMembers {
    * Returns the member's current assignment even if its target has changed since, because it owns those partitions
    * until it rejoins.
    */
-  sync(step: Step, request: Pending<SyncAnswer>, asked: SyncRequest): void {
+  sync(step: Step, request: Pending<SyncResult>, asked: SyncRequest): void {
     const group = this.#group()
     const member = this.#findInGeneration(asked)
     if (isRefused(member)) {
@@ -177,7 +177,7 @@ export class ClassicConsumers implements ClassicMembers {
       .map(({ topicName, partitions }) => ({ topic: topicName, partitions }))
     group.expect(step, memberId, null)
     group.keepAlive(step, memberId)
-    group.respondTo<SyncAnswer>(step, memberId, request, {
+    group.respondTo<SyncResult>(step, memberId, request, {
       error: 'NONE',
       protocolType,
       protocol,
@@ -185,7 +185,7 @@ export class ClassicConsumers implements ClassicMembers {
     })
   }
 
-  heartbeat(step: Step, asked: HeartbeatRequest): HeartbeatAnswer {
+  heartbeat(step: Step, asked: HeartbeatRequest): ClassicHeartbeatResult {
     const group = this.#group()
     const member = this.#findInGeneration(asked)
     if (isRefused(member)) return { error: member.error }

@@ -21,12 +21,12 @@ import { Subscriptions, type Topics } from './subscriptions.ts'
 
 export type ConsumerGroup = HeartbeatGroup<ConsumerDetails, ConsumerProtocol>
 
-export interface ConsumerParts {
+export interface ConsumerDeps {
   readonly topics: Topics
   readonly config: () => ConsumerGroupConfig
 }
 
-export function newConsumerGroup(groupId: string, parts: ConsumerParts): ConsumerGroup {
+export function newConsumerGroup(groupId: string, parts: ConsumerDeps): ConsumerGroup {
   const group: ConsumerGroup = new HeartbeatGroup(groupId, new ConsumerProtocol(groupId, parts, () => group))
   return group
 }
@@ -46,10 +46,10 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
   readonly isFree: Protocol<ConsumerDetails>['isFree'] = (_member, key, index, holders) =>
     holders(key, index).length === 0
   readonly #groupId: string
-  readonly #parts: ConsumerParts
+  readonly #parts: ConsumerDeps
   readonly #group: () => ConsumerGroup
 
-  constructor(groupId: string, parts: ConsumerParts, group: () => ConsumerGroup) {
+  constructor(groupId: string, parts: ConsumerDeps, group: () => ConsumerGroup) {
     this.#groupId = groupId
     this.#parts = parts
     this.#group = group

@@ -7,12 +7,12 @@ import { type Refused, refusal } from '../model/membership.ts'
 import type { CommitRequest, FetchOffsetsRequest } from '../model/requests.ts'
 import { eachPartition, has } from './assignment.ts'
 import { type Heartbeat, type MemberDetails, type Progress, type Protocol, staticLeaveEpoch } from './protocol.ts'
-import type { LiveMember, Roster } from './roster.ts'
+import type { LiveMember, MemberRoster } from './roster.ts'
 
 type Sender = Pick<Heartbeat<unknown, unknown>, 'memberId' | 'instanceId' | 'epoch' | 'owned' | 'isClassic'>
 
 /** Finds the member that a heartbeat names. Not used for joins. */
-export function findMember<D extends MemberDetails>(roster: Roster<D>, sender: Sender): LiveMember<D> | Refused {
+export function findMember<D extends MemberDetails>(roster: MemberRoster<D>, sender: Sender): LiveMember<D> | Refused {
   const { memberId, instanceId } = sender
   if (instanceId === null) {
     return roster.members.get(memberId) ?? refusal('UNKNOWN_MEMBER_ID', `Member ${memberId} is not in the group.`)
@@ -37,7 +37,7 @@ export function epochRefusal(current: Progress, { epoch, owned }: Sender, revoke
   return refusal('FENCED_MEMBER_EPOCH', message)
 }
 
-export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: Sender, sizeMax: number) {
+export function joinRefusal<D extends MemberDetails>(roster: MemberRoster<D>, sender: Sender, sizeMax: number) {
   const { memberId, instanceId } = sender
   const holder = instanceId === null ? undefined : roster.statics.get(instanceId)
   // In the classic protocol a static member does not announce that it stops, so the newest member with an instance id
@@ -56,7 +56,7 @@ export function joinRefusal<D extends MemberDetails>(roster: Roster<D>, sender: 
  * rebalance fails no commit.
  */
 export function commitError<D extends MemberDetails>(
-  { members, statics }: Roster<D>,
+  { members, statics }: MemberRoster<D>,
   protocol: Protocol<D>,
   asked: CommitRequest,
 ): KafkaErrorName {
@@ -86,7 +86,7 @@ export function commitError<D extends MemberDetails>(
  * offset" and skip records.
  */
 export function fetchError<D extends MemberDetails>(
-  { members }: Roster<D>,
+  { members }: MemberRoster<D>,
   { memberId, memberEpoch }: Pick<FetchOffsetsRequest, 'memberId' | 'memberEpoch'>,
 ): KafkaErrorName {
   if (!memberId && memberEpoch < 0) return 'NONE'

@@ -7,12 +7,12 @@
  * wait for that write and then share one run of the assignor.
  */
 import { invariant } from '../../../base/invariant.ts'
-import type { Farewell } from '../../../engine/api/events.ts'
+import type { MemberRemovalReason } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { isRefused, type Membership, type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
-import type { CommitRequest, FetchOffsetsRequest, GroupState, LeaveAnswer, LeaveRequest } from '../model/requests.ts'
+import type { CommitRequest, FetchOffsetsRequest, GroupState, LeaveRequest, LeaveResult } from '../model/requests.ts'
 import { commitError, epochRefusal, fetchError, findMember, joinRefusal } from './admission.ts'
 import { eachPartition, has, isSame, nothing } from './assignment.ts'
 import {
@@ -26,8 +26,8 @@ import {
   staticLeaveEpoch,
 } from './protocol.ts'
 import { reconcile } from './reconcile.ts'
-import { type LiveMember, Roster, unassigned } from './roster.ts'
-import { Writer } from './writer.ts'
+import { type LiveMember, MemberRoster, unassigned } from './roster.ts'
+import { GroupStateWriter } from './writer.ts'
 
 /** The heartbeat interval of a member that waits for a target or a partition, or that other members wait for. */
 export const waitingIntervalMs = 200
@@ -36,7 +36,7 @@ const memberRecordBytesMax = 512 * 1024
 /** Timeouts are checked at most this often: a check visits every member. */
 const timeoutCheckMs = 100
 
-interface Asked<D> {
+interface PendingHeartbeat<D> {
   readonly request: Pending<unknown>
   readonly beat: Heartbeat<D, unknown>
 }
@@ -47,10 +47,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   readonly groupId: string
   readonly protocol: P
   readonly isConvertible = true
-  readonly #writer = new Writer((step, error) => this.#written(step, error))
-  readonly #roster: Roster<D>
+  readonly #writer = new GroupStateWriter((step, error) => this.#written(step, error))
+  readonly #roster: MemberRoster<D>
   /** Heartbeats that wait for the next run of the assignor. */
-  readonly #undecided = new Map<LiveMember<D>, Asked<D>>()
+  readonly #undecided = new Map<LiveMember<D>, PendingHeartbeat<D>>()
   /**
    * A lower bound on the earliest member timeout. It need not be exact, so a heartbeat does not have to scan the
    * members.
@@ -63,7 +63,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   constructor(groupId: string, protocol: P) {
     this.groupId = groupId
     this.protocol = protocol
-    this.#roster = new Roster(protocol, this.#writer)
+    this.#roster = new MemberRoster(protocol, this.#writer)
   }
 
   get type(): Membership['type'] {
@@ -213,7 +213,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     this.#writer.flush(step)
   }
 
-  leave(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveAnswer) => void): void {
+  leave(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveResult) => void): void {
     let lastRemoved = ''
     const members = asked.members.map(({ memberId, instanceId }) => {
       // An operator names a static member by its instance id alone.
@@ -373,7 +373,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     this.#roster.raiseEpoch()
   }
 
-  #leave(step: Step, member: LiveMember<D>, { request, beat }: Asked<D>): void {
+  #leave(step: Step, member: LiveMember<D>, { request, beat }: PendingHeartbeat<D>): void {
     if (beat.epoch === staticLeaveEpoch && member.instanceId !== null) {
       this.#roster.setCurrent(member, { ...member.current, epoch: beat.epoch, state: 'stable', revoking: nothing })
       this.#watchRevocation(step, member)
@@ -384,7 +384,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     this.respondTo(step, member.memberId, request, response)
   }
 
-  #remove(step: Step, member: LiveMember<D>, why: Farewell): void {
+  #remove(step: Step, member: LiveMember<D>, why: MemberRemovalReason): void {
     const roster = this.#roster
     this.#refuseUndecided(step, member, refusal('UNKNOWN_MEMBER_ID', 'The member was removed from the group.'))
     roster.remove(member)
@@ -408,7 +408,7 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     for (const [member, asked] of undecided) this.#decide(step, member, asked)
   }
 
-  #decide(step: Step, member: LiveMember<D>, { request, beat }: Asked<D>): void {
+  #decide(step: Step, member: LiveMember<D>, { request, beat }: PendingHeartbeat<D>): void {
     if (this.#isAssignmentDue(step)) this.#assign(step)
     this.#reconcile(step, member, beat)
     const { epoch, state, assigned } = member.current

@@ -6,7 +6,7 @@
 import { eachPartition, has } from './assignment.ts'
 import type { Progress } from './protocol.ts'
 
-export class Holders<M> {
+export class PartitionHolders<M> {
   /** A member is listed once for each time that it acquired the partition without a durable release. */
   readonly #holders = new Map<string, Map<number, M[]>>()
 

@@ -5,7 +5,7 @@
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { type Assignment, nothing } from './assignment.ts'
-import { Holders } from './holders.ts'
+import { PartitionHolders } from './holders.ts'
 import {
   type CoreRecord,
   joinEpoch,
@@ -14,7 +14,7 @@ import {
   type Progress,
   type Protocol,
 } from './protocol.ts'
-import type { Writer } from './writer.ts'
+import type { GroupStateWriter } from './writer.ts'
 
 export interface LiveMember<D> extends Member<D> {
   details: D
@@ -49,21 +49,21 @@ const memberOverheadBytes = 2_048
 /** A member's record is kept as bytes and as objects, and its id is in three keys. */
 const bytesPerRecordByte = 4
 
-export class Roster<D extends MemberDetails> {
+export class MemberRoster<D extends MemberDetails> {
   readonly members = new Map<string, LiveMember<D>>()
   /** The static members, by instance id. */
   readonly statics = new Map<string, LiveMember<D>>()
-  readonly holders = new Holders<Member<D>>()
+  readonly holders = new PartitionHolders<Member<D>>()
   epoch = 1
   inputHash = 0
   targetEpoch = 1
   /** When the targets were computed, by the wall clock. For an empty group that is when it became empty. */
   targetMs = 0
   readonly #protocol: Protocol<D>
-  readonly #writer: Writer
+  readonly #writer: GroupStateWriter
   #recordBytes = 0
 
-  constructor(protocol: Protocol<D>, writer: Writer) {
+  constructor(protocol: Protocol<D>, writer: GroupStateWriter) {
     this.#protocol = protocol
     this.#writer = writer
   }

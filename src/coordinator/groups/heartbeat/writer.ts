@@ -24,7 +24,7 @@ export interface Change {
 
 type Waiter = (step: Step, error: KafkaErrorName) => void
 
-class Batch {
+class PendingGroupWrite {
   /** The newest change of each record key. */
   readonly changes = new Map<string, Change>()
   readonly memberIds = new Set<string>()
@@ -35,12 +35,12 @@ class Batch {
 /** A failed write is tried again after this time, unless a request needs it sooner. */
 const retryMs = 500
 
-export class Writer {
+export class GroupStateWriter {
   /** The newest durable record of each key. */
   readonly #durable = new Map<string, KindRecord>()
   readonly #onWritten: Waiter
-  #next = new Batch()
-  #underWay: Batch | null = null
+  #next = new PendingGroupWrite()
+  #underWay: PendingGroupWrite | null = null
   #retryAtMs: number | null = null
 
   /** `onWritten` may add changes before the next write begins. */
@@ -96,7 +96,7 @@ export class Writer {
     if (this.#underWay !== null || batch.changes.size === 0) return
     if (batch.waiters.length === 0 && step.at.monotonicMs < (this.#retryAtMs ?? 0)) return
     this.#underWay = batch
-    this.#next = new Batch()
+    this.#next = new PendingGroupWrite()
     this.#retryAtMs = null
     const byPlace = Map.groupBy(batch.changes.values(), ({ place }) => place)
     const records = order.flatMap(place => byPlace.get(place) ?? []).map(({ record }) => record)
@@ -109,7 +109,7 @@ export class Writer {
       for (const waiter of batch?.waiters.splice(0) ?? []) waiter(step, error)
   }
 
-  #written(step: Step, batch: Batch, error: KafkaErrorName): void {
+  #written(step: Step, batch: PendingGroupWrite, error: KafkaErrorName): void {
     if (error === 'NONE') {
       for (const action of batch.whenDurable) action()
       for (const waiter of batch.waiters) waiter(step, error)
@@ -123,7 +123,7 @@ export class Writer {
     this.flush(step)
   }
 
-  #putBack(failed: Batch): void {
+  #putBack(failed: PendingGroupWrite): void {
     const { changes, memberIds, whenDurable } = this.#next
     for (const [name, change] of changes) failed.changes.set(name, change)
     for (const memberId of memberIds) failed.memberIds.add(memberId)

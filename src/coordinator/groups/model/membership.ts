@@ -16,20 +16,20 @@ import type { Storage } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from './group-record.ts'
 import type {
+  ClassicHeartbeatResult,
   CommitRequest,
   DescribedGroup,
   FetchOffsetsRequest,
   GroupProtocol,
   GroupState,
   GroupType,
-  HeartbeatAnswer,
   HeartbeatRequest,
-  JoinAnswer,
   JoinRequest,
-  LeaveAnswer,
+  JoinResult,
   LeaveRequest,
-  SyncAnswer,
+  LeaveResult,
   SyncRequest,
+  SyncResult,
 } from './requests.ts'
 
 export interface GroupKind<M extends Membership = Membership> {
@@ -39,7 +39,7 @@ export interface GroupKind<M extends Membership = Membership> {
    * length.
    */
   readonly recordTypes: readonly number[]
-  create(groupId: string, parts: KindParts): M
+  create(groupId: string, parts: KindDeps): M
   /**
    * Adjusts a record that was written before a restore. `endOf` returns a partition's end offset at the restore, or
    * null if the partition lost nothing.
@@ -48,7 +48,7 @@ export interface GroupKind<M extends Membership = Membership> {
 }
 
 /** Read-only access to topics, group configs and the broker's settings. */
-export interface KindParts {
+export interface KindDeps {
   readonly storage: Storage
   readonly configs: BrokerConfigs
 }
@@ -117,7 +117,7 @@ export interface Membership extends OffsetRules {
   time(step: Step): void
   topicDeleted?(step: Step, topic: string, topicId: TopicId): void
   /** Handles LeaveGroup, with which operators remove members. If omitted, every member in such a request is unknown. */
-  leave?(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveAnswer) => void): void
+  leave?(step: Step, asked: LeaveRequest, done: (step: Step, answer: LeaveResult) => void): void
   /** Removes every member, as if it had left. */
   dismissMembers?(step: Step): void
   /** Responds to every waiting request. No write's `done` callback is called afterwards. */
@@ -137,9 +137,9 @@ export interface ClassicMembers {
    */
   inherit(step: Step, group: ClassicGeneration): string | null
   /** `newMemberId` is assigned if the member has no id yet. */
-  join(step: Step, request: Pending<JoinAnswer>, asked: JoinRequest, newMemberId: string): void
-  sync(step: Step, request: Pending<SyncAnswer>, asked: SyncRequest): void
-  heartbeat(step: Step, asked: HeartbeatRequest): HeartbeatAnswer
+  join(step: Step, request: Pending<JoinResult>, asked: JoinRequest, newMemberId: string): void
+  sync(step: Step, request: Pending<SyncResult>, asked: SyncRequest): void
+  heartbeat(step: Step, asked: HeartbeatRequest): ClassicHeartbeatResult
   /** The group as DescribeGroups shows it; null while it has no classic member. */
   describe(): Pick<DescribedGroup, 'state' | 'protocol' | 'members'> | null
 }

@@ -36,7 +36,7 @@ export interface JoinRequest {
   readonly reason: string | null
 }
 
-export interface JoinAnswer {
+export interface JoinResult {
   readonly error: KafkaErrorName
   readonly generation: number
   readonly protocolType: string | null
@@ -64,7 +64,7 @@ export interface SyncRequest {
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Buffer }[]
 }
 
-export interface SyncAnswer {
+export interface SyncResult {
   readonly error: KafkaErrorName
   readonly protocolType: string | null
   readonly protocol: string | null
@@ -78,7 +78,7 @@ export interface HeartbeatRequest {
   readonly instanceId: string | null
 }
 
-export interface HeartbeatAnswer {
+export interface ClassicHeartbeatResult {
   readonly error: KafkaErrorName
 }
 
@@ -95,7 +95,7 @@ export interface LeaveRequest {
   }[]
 }
 
-export interface LeaveAnswer {
+export interface LeaveResult {
   readonly error: KafkaErrorName
   readonly members: readonly {
     readonly memberId: string
@@ -138,7 +138,7 @@ export interface TopicPartition {
   readonly partition: number
 }
 
-export interface CommitAnswer {
+export interface OffsetCommitResult {
   /** One error for each offset, in request order. */
   readonly errors: readonly KafkaErrorName[]
 }
@@ -157,7 +157,7 @@ export interface FetchOffsetsRequest {
   readonly requireStable?: boolean
 }
 
-export interface FetchOffsetsAnswer {
+export interface FetchOffsetsResult {
   readonly error: KafkaErrorName
   /** A partition without a commit has offset -1, epoch -1 and empty metadata, and no error. */
   readonly partitions: readonly (TopicPartition & {
@@ -202,7 +202,7 @@ export interface ListedGroup {
   readonly state: GroupState
 }
 
-export interface DeleteOffsetsAnswer {
+export interface DeleteOffsetsResult {
   readonly error: KafkaErrorName
   /** One error for each partition, in request order. Empty if the whole request failed. */
   readonly partitions: readonly KafkaErrorName[]

@@ -4,13 +4,13 @@ import { encodeState } from '../../../queues/encoding.ts'
 import { pageSize } from '../../../queues/offset-set.ts'
 import { QueueState } from '../../../queues/state.ts'
 import type { Change } from '../../../queues/types.ts'
-import { EncodedState } from './encoded-state.ts'
+import { EncodedQueueState } from './encoded-state.ts'
 
 test('exactly the pages that changed are encoded again', () => {
   const nothing: Change = { frontier: 0, finished: [], assigned: [], totals: { dead: 0, expired: 0 } }
-  const first = new EncodedState(new QueueState())
+  const first = new EncodedQueueState(new QueueState())
   first.apply({ ...nothing, frontier: 3 * pageSize + 5 })
-  const content = EncodedState.decode(first.parts())
+  const content = EncodedQueueState.decode(first.parts())
   const { frontier } = content.state
   const retried = { from: pageSize - 1, to: pageSize + 1, deliveryCount: 1, dueMs: 0, dead: null }
   for (const [change, expected] of [

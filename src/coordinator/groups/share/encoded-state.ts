@@ -7,7 +7,7 @@ import { pageSize } from '../../../queues/offset-set.ts'
 import type { QueueState } from '../../../queues/state.ts'
 import type { Change, Range } from '../../../queues/types.ts'
 
-export class EncodedState {
+export class EncodedQueueState {
   /** Callers must not modify it. */
   readonly state: QueueState
   readonly #pages = new Map<number, Buffer>()
@@ -17,8 +17,8 @@ export class EncodedState {
   }
 
   /** Throws as `decodeState` does. */
-  static decode(parts: readonly Buffer[]): EncodedState {
-    const decoded = new EncodedState(decodeState(parts))
+  static decode(parts: readonly Buffer[]): EncodedQueueState {
+    const decoded = new EncodedQueueState(decodeState(parts))
     for (const [i, number] of decoded.state.pageNumbers().entries()) decoded.#pages.set(number, parts[i + 1]!)
     return decoded
   }

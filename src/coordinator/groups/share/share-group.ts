@@ -8,13 +8,13 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { partitionFor } from '../../state/topic-manager.ts'
 import { HeartbeatGroup } from '../heartbeat/group.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import type { GroupKind, KindParts, Membership, Step } from '../model/membership.ts'
+import type { GroupKind, KindDeps, Membership, Step } from '../model/membership.ts'
 import type { GroupState } from '../model/requests.ts'
 import { type ShareDetails, shareTables } from './member-records.ts'
 import { ShareProtocol } from './members.ts'
 import { type QueueRecord, queueOfKey, queueRecordType } from './queue-records.ts'
 import type { QueueId } from './queue-store.ts'
-import { StoredQueues, type StoredQueuesParts } from './stored-queues.ts'
+import { StoredQueues, type StoredQueuesDeps } from './stored-queues.ts'
 
 export const shareKind: GroupKind<ShareGroup> = {
   type: 'share',
@@ -35,7 +35,7 @@ export class ShareGroup implements Membership {
   readonly queues: StoredQueues
   readonly members: HeartbeatGroup<ShareDetails, ShareProtocol>
 
-  constructor(groupId: string, parts: KindParts) {
+  constructor(groupId: string, parts: KindDeps) {
     const settings = () => groupConfigOf(parts, groupId).share
     this.queues = new StoredQueues(groupId, queueParts(groupId, parts.storage))
     this.members = new HeartbeatGroup(groupId, new ShareProtocol(groupId, parts.storage, settings))
@@ -122,7 +122,7 @@ const pieceBytesMax = 64 * 1024
 /** The multiplier for owner epochs in `nextEpoch`. With a leader epoch below 2^31, the owner epoch stays below 2^53. */
 const epochsPerLeaderEpoch = 2 ** 21
 
-function queueParts(groupId: string, storage: Storage): StoredQueuesParts {
+function queueParts(groupId: string, storage: Storage): StoredQueuesDeps {
   const topic = () => storage.topicByName(offsetsTopicName) as Topic
   const partitionOf = ({ topicId, partition }: QueueId) => storage.topicById(topicId)?.partitions[partition]
   return {

@@ -13,7 +13,7 @@ import { QueueState } from '../../../queues/state.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { type Pending, type Refused, refusal, type Step } from '../model/membership.ts'
-import { EncodedState } from './encoded-state.ts'
+import { EncodedQueueState } from './encoded-state.ts'
 import {
   assemble,
   decodeCut,
@@ -31,7 +31,7 @@ import {
 } from './queue-records.ts'
 import type { FencedQueue, LoadRequest, QueueId, QueueWrite, Starter, StoredSummary } from './queue-store.ts'
 
-export interface StoredQueuesParts {
+export interface StoredQueuesDeps {
   /**
    * Returns an epoch above every owner epoch that was ever durable in the group's partition of `__consumer_offsets`.
    */
@@ -67,7 +67,7 @@ export interface Fenced {
 }
 
 interface Durable {
-  readonly content: EncodedState
+  readonly content: EncodedQueueState
   readonly ownerEpoch: number
   readonly leaderEpoch: number
   round: number
@@ -98,14 +98,14 @@ const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
 
 export class StoredQueues {
   readonly #groupId: string
-  readonly #parts: StoredQueuesParts
+  readonly #parts: StoredQueuesDeps
   readonly #slots = new Map<string, Slot>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
   /** Set before it is durable, so that concurrent loads agree. Every load writes it before responding. */
   #starter: Starter = 'nobody'
 
-  constructor(groupId: string, parts: StoredQueuesParts) {
+  constructor(groupId: string, parts: StoredQueuesDeps) {
     this.#groupId = groupId
     this.#parts = parts
   }
@@ -267,7 +267,7 @@ export class StoredQueues {
       // A fallback in case a piece of the snapshot is missing: the queue resumes at its lowest unfinished offset. The
       // owner's state differs from that, so the owner is fenced.
       slot.durable = {
-        content: new EncodedState(new QueueState(piece.start)),
+        content: new EncodedQueueState(new QueueState(piece.start)),
         ownerEpoch: noOwner,
         leaderEpoch: piece.leaderEpoch,
         round: 0,
@@ -373,10 +373,10 @@ export class StoredQueues {
 
 const notStored = { leaderEpoch: -1, start: 0 }
 
-function restarted({ durable }: Slot, ownerEpoch: number, start: number): EncodedState {
+function restarted({ durable }: Slot, ownerEpoch: number, start: number): EncodedQueueState {
   const state = new QueueState(start)
   state.restarts = withRestart(durable?.content.state.restarts ?? [], { ownerEpoch, start })
-  return new EncodedState(state)
+  return new EncodedQueueState(state)
 }
 
 function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
@@ -391,7 +391,7 @@ function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadReques
 function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload }: Entry): boolean {
   const { durable } = slot
   if (type === 'snapshot') {
-    const content = decoded(() => EncodedState.decode(splitParts(payload)))
+    const content = decoded(() => EncodedQueueState.decode(splitParts(payload)))
     if (content !== null) slot.durable = { content, ownerEpoch, leaderEpoch, round }
     return content !== null
   }

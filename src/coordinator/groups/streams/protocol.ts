@@ -28,7 +28,7 @@ import { type Layout, layOut } from './topology-layout.ts'
 export type StreamsGroup = HeartbeatGroup<StreamsDetails, StreamsProtocol>
 type View = GroupView<StreamsDetails>
 
-export interface StreamsParts {
+export interface StreamsDeps {
   readonly topics: {
     /** Returns the same array until a topic is created, gains partitions or is deleted. */
     topics(): readonly unknown[]
@@ -37,7 +37,7 @@ export interface StreamsParts {
   readonly config: () => StreamsGroupConfig
 }
 
-export function newStreamsGroup(groupId: string, parts: StreamsParts): StreamsGroup {
+export function newStreamsGroup(groupId: string, parts: StreamsDeps): StreamsGroup {
   return new HeartbeatGroup(groupId, new StreamsProtocol(groupId, parts))
 }
 
@@ -54,14 +54,14 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
   delayedUntilMs = Number.NEGATIVE_INFINITY
   keptBytes = 0
   readonly #groupId: string
-  readonly #parts: StreamsParts
+  readonly #parts: StreamsDeps
   #topology: Topology | null = null
   #readers: ReadonlyMap<string, Subtopology> = new Map()
   #laidOut: { readonly topics: readonly unknown[]; readonly layout: Layout; readonly hash: number } | null = null
   #endpoints: Endpoints | null = null
   #membersWithEndpoint = 0
 
-  constructor(groupId: string, parts: StreamsParts) {
+  constructor(groupId: string, parts: StreamsDeps) {
     this.#groupId = groupId
     this.#parts = parts
   }

@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict'
 import type { Prng } from '../../../base/prng.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { TransactionAnswer } from '../events.ts'
-import type { EndAnswer, InitAnswer, ProducerIdentity, TopicPartition } from '../requests.ts'
+import type { TransactionResult } from '../events.ts'
+import type { EndResult, InitResult, ProducerIdentity, TopicPartition } from '../requests.ts'
 import { epochMax } from '../state.ts'
 import { type Mark, World } from './world.ts'
 
@@ -24,7 +24,7 @@ interface Producer {
   unit: Unit
   readonly added: Set<number>
   /** Asked again until the answer says more than to come again. */
-  asking: { readonly send: () => void; readonly onAnswer: (answer: TransactionAnswer) => void; request: number } | null
+  asking: { readonly send: () => void; readonly onAnswer: (answer: TransactionResult) => void; request: number } | null
 }
 
 interface StrayMark extends Mark {
@@ -168,7 +168,7 @@ export class Walk {
       producer,
       () => this.#world.init(present, 60_000),
       answer => {
-        const { error, ...identity } = answer as InitAnswer
+        const { error, ...identity } = answer as InitResult
         producer.identity = error === 'NONE' ? identity : null
         this.#begin(producer)
       },
@@ -194,7 +194,7 @@ export class Walk {
       producer,
       () => this.#world.end(identity, isCommit, producer.version === 2),
       answer => {
-        const { error, ...next } = answer as EndAnswer
+        const { error, ...next } = answer as EndResult
         if (error !== 'NONE') {
           this.#giveUp(producer)
           return
@@ -217,7 +217,7 @@ export class Walk {
     this.#begin(producer)
   }
 
-  #ask(producer: Producer, send: () => void, onAnswer: (answer: TransactionAnswer) => void): void {
+  #ask(producer: Producer, send: () => void, onAnswer: (answer: TransactionResult) => void): void {
     producer.asking = { send, onAnswer, request: this.#world.requests + 1 }
     this.history.push(`producer ${this.#producers.indexOf(producer)} asks`)
     send()

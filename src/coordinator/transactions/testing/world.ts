@@ -5,7 +5,7 @@
 
 import type { TransactionNews } from '../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
-import type { Decision, TransactionAnswer, TransactionEffect, TransactionEvent } from '../events.ts'
+import type { Decision, TransactionEffect, TransactionEvent, TransactionResult } from '../events.ts'
 import { eachPartition } from '../partition-sets.ts'
 import type { ProducerIdentity, TopicPartition } from '../requests.ts'
 import { isKept, newTransaction, type Transaction, transactionDefaults } from '../state.ts'
@@ -30,7 +30,7 @@ export class World {
   /** Undefined: no write is under way. */
   writing: StoredTransaction | null | undefined
   marks: Mark[] = []
-  readonly answers = new Map<number, TransactionAnswer>()
+  readonly answers = new Map<number, TransactionResult>()
   requests = 0
   /** Requests of this coordinator without an answer. */
   readonly waiting = new Set<number>()
@@ -162,7 +162,7 @@ export function storedText(stored: StoredTransaction): string {
     .join(' ')
 }
 
-function answerText(answer: TransactionAnswer): string {
+function answerText(answer: TransactionResult): string {
   if ('errors' in answer) return answer.errors.join(' ')
   return answer.producerId < 0 ? answer.error : `${answer.error} ${identityText(answer)}`
 }

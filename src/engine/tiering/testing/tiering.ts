@@ -74,7 +74,7 @@ export class MemoryStore implements ObjectStore {
   }
 }
 
-export interface ArchivedNode extends AsyncDisposable {
+export interface TieredNode extends AsyncDisposable {
   readonly engine: Engine
   readonly disk: MemoryDisk
   readonly problems: string[]
@@ -94,17 +94,17 @@ export interface ArchivedNode extends AsyncDisposable {
 
 let starts = 0
 
-export interface ArchivedNodeOptions {
+export interface TieredNodeOptions {
   readonly set?: Readonly<Record<string, string>>
   readonly topic?: Readonly<Record<string, string>>
   readonly onProblem?: () => void
 }
 
-export async function startArchived(
+export async function startTiered(
   store: ObjectStore | null,
   disk = new MemoryDisk(),
-  { set = {}, topic: overrides = {}, onProblem = () => {} }: ArchivedNodeOptions = {},
-): Promise<ArchivedNode> {
+  { set = {}, topic: overrides = {}, onProblem = () => {} }: TieredNodeOptions = {},
+): Promise<TieredNode> {
   const configs = {
     ...brokerConfigs({
       'remote.log.manager.task.interval.ms': '5',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { visitorFrom } from '../../auth/caller.ts'
+import { clientContextFrom } from '../../auth/caller.ts'
 import type { WriteCall } from '../route.ts'
 import { accessRoutes } from './routes.ts'
 
@@ -11,7 +11,7 @@ test('a password is set only over TLS or from the same machine', async () => {
   }
   for (const [key, body] of Object.entries(bodies)) {
     const from = async (clientHost: string, isEncrypted: boolean) => {
-      const caller = visitorFrom({ principal: 'User:admin', clientHost }, isEncrypted)
+      const caller = clientContextFrom({ principal: 'User:admin', clientHost }, isEncrypted)
       const call = {
         caller,
         body,

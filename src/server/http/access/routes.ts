@@ -7,10 +7,10 @@ import * as admin from '../../../broker/gateway/security-admin.ts'
 import { nodeRandom } from '../../../platform/random.ts'
 import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'
 import { anonymous, everyone, principalOf } from '../../../security/principal.ts'
-import { pageAsked, pageByName, pageByNumber, pageQuery } from '../paging.ts'
+import { pageByName, pageByNumber, pageQuery, parsePageParams } from '../paging.ts'
 import { HttpProblem, type Problem, problem } from '../problem.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { listIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
 import { problemOf } from '../writes/refusals.ts'
 import { aclIn, aclRow, addressIn, newAclIn, numberNamed, principalIn } from './acl-json.ts'
@@ -167,9 +167,9 @@ export const accessRoutes: Routes = {
   }),
 }
 
-async function listUsers({ gateway }: Seen, { query }: ReadCall): Promise<UserList> {
+async function listUsers({ gateway }: CallerView, { query }: ReadCall): Promise<UserList> {
   const { q, ...page } = query
-  const [text, ask] = [filterIn(q), pageAsked(page)]
+  const [text, ask] = [filterIn(q), parsePageParams(page)]
   const users = orThrow(await admin.listUsers(gateway())).users.filter(({ name }) => name.toLowerCase().includes(text))
   const { items, next } = pageByName(users, ({ name }) => name, ask)
   return { users: items.map(({ name, isSuper, mechanisms }) => ({ name, superUser: isSuper, mechanisms })), next }
@@ -218,9 +218,9 @@ function passwordIn({ caller }: WriteCall, value: unknown): string {
   throw wrongField('password', `must have 1 to ${passwordCharsMax} characters`)
 }
 
-async function listAcls({ gateway }: Seen, { query }: ReadCall): Promise<AclList> {
+async function listAcls({ gateway }: CallerView, { query }: ReadCall): Promise<AclList> {
   const { q, ...page } = query
-  const [text, ask] = [filterIn(q), pageAsked(page)]
+  const [text, ask] = [filterIn(q), parsePageParams(page)]
   const { acls, isOn, isOpenWithoutAcls } = orThrow(await admin.listAcls(gateway()))
   const has = (name: string) => name.toLowerCase().includes(text)
   const found = text === '' ? acls : acls.filter(acl => has(acl.principal) || has(acl.resourceName))
@@ -265,7 +265,7 @@ function aclLine(acl: Acl): string {
 
 const { ALL: _, ...singleOperations } = operations
 
-async function decide({ gateway }: Seen, { query }: ReadCall): Promise<AclDecision> {
+async function decide({ gateway }: CallerView, { query }: ReadCall): Promise<AclDecision> {
   const given = objectIn(query, 'the query', ['principal', 'operation', 'resourceType', 'resourceName', 'host'])
   const resourceType = numberNamed(resourceTypes, given.resourceType, 'resourceType')
   const question = {

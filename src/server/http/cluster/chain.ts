@@ -1,14 +1,14 @@
 /** A page of partitions with their newest segments, over one topic or many. */
 
 import type { PartitionView } from '../../../broker/gateway/leader-offsets.ts'
-import { isStored, type Segment } from '../../../chain/segment.ts'
+import { isDiskless, type Segment } from '../../../chain/segment.ts'
 import { placeOf } from '../../../engine/api/segment-place.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { HttpProblem } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { selectTopics } from './selection.ts'
 import type { Chain, ChainPartition, ChainSegment } from './types.ts'
 
@@ -19,7 +19,7 @@ interface Row {
   readonly partition: PartitionStore
 }
 
-export async function describeChain(seen: Seen, { query }: ReadCall): Promise<Chain> {
+export async function describeChain(seen: CallerView, { query }: ReadCall): Promise<Chain> {
   const asked = parametersIn(query, ['topic', 'partition', 'match', 'limit', 'segments', 'after'])
   const limit = integerIn(asked.limit ?? String(chainBounds.limit), 'limit', 1, chainBounds.limitMax)
   const segments = integerIn(asked.segments ?? String(chainBounds.segments), 'segments', 1, chainBounds.segmentsMax)
@@ -109,7 +109,7 @@ function segmentOf({ node }: Engine, segment: Segment, bytes: number | null): Ch
     .map(({ nodeId }) => nodeId)
     .sort((a, b) => a - b)
   // A diskless segment is in the object store's journal from its first record on. A local disk only caches it.
-  const place = isStored(segment) ? 'store' : placeOf(segment)
+  const place = isDiskless(segment) ? 'store' : placeOf(segment)
   const reason = sealReason === 'none' ? null : sealReason
   return { id, base, end, bytes, state, writer, epoch, createdAtMs, sealReason: reason, place, replicas }
 }

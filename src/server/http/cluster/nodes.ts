@@ -8,13 +8,13 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import type { PathParams, ReadCall, Reply, WriteCall } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { objectIn } from '../writes/fields.ts'
 import { refusedReply } from '../writes/refusals.ts'
 import { ratesOf } from './overview.ts'
 import type { DrainChange, DrainPreview, Nodes } from './types.ts'
 
-export async function describeNodes({ broker, engine }: Seen, { query }: ReadCall): Promise<Nodes> {
+export async function describeNodes({ broker, engine }: CallerView, { query }: ReadCall): Promise<Nodes> {
   parametersIn(query, [])
   const replies = await broker().activity.askAll(nodeFactsApi, {})
   const nodes = Array.from(replies, ([id, reply]) => {
@@ -29,7 +29,7 @@ export async function describeNodes({ broker, engine }: Seen, { query }: ReadCal
 
 const nodeIdIn = (params: PathParams) => integerIn(params['id'], 'the node id', 0, 2 ** 31 - 1) as NodeId
 
-export async function previewDrain({ engine }: Seen, { params, query }: ReadCall): Promise<DrainPreview> {
+export async function previewDrain({ engine }: CallerView, { params, query }: ReadCall): Promise<DrainPreview> {
   parametersIn(query, [])
   const change = { do: 'setNodeState', nodeId: nodeIdIn(params), state: 'draining' } as const
   return { refusal: whyNotState(engine().node.metadata, change)?.message ?? null }

@@ -17,14 +17,14 @@ import { addressText } from '../../../platform/sockets/address.ts'
 import { packageFolder } from '../../../platform/version.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { maySeeCluster, selectTopics } from './selection.ts'
 import type { Health, History, Listeners, Rates } from './types.ts'
 
 /** The most topics and partitions that a message names. */
 const namedMax = 3
 
-export async function describeHealth(seen: Seen, { query }: ReadCall): Promise<Health> {
+export async function describeHealth(seen: CallerView, { query }: ReadCall): Promise<Health> {
   parametersIn(query, [])
   const { see, engine } = seen
   const own = selectTopics(seen, undefined)
@@ -73,7 +73,7 @@ async function problemsOfTopics(engine: Engine, topics: readonly Topic[]): Promi
   return isCurrent ? problems : [...problems, metadataBehind(engine.nodeId)]
 }
 
-export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<History> {
+export async function describeHistory(seen: CallerView, { query }: ReadCall): Promise<History> {
   const { topic } = parametersIn(query, ['topic'])
   const topics = selectTopics(seen, topic)
   const [engine, gateway] = [seen.engine(), seen.gateway()]
@@ -102,7 +102,7 @@ export async function describeHistory(seen: Seen, { query }: ReadCall): Promise<
   }
 }
 
-export async function describeListeners(seen: Seen, { query }: ReadCall): Promise<Listeners> {
+export async function describeListeners(seen: CallerView, { query }: ReadCall): Promise<Listeners> {
   parametersIn(query, [])
   const command = existsSync(join(packageFolder(), 'src/cli/main.ts')) ? 'bin/tidelog' : 'tidelog'
   const engine = seen.engine()

@@ -2,14 +2,14 @@
 import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
 import { HttpProblem } from '../problem.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 
 export const clusterRule = accessRules.describeLogDirs
 
-export const maySeeCluster = ({ gateway }: Seen) => gateway().refusal(clusterRule, clusterResource) === null
+export const maySeeCluster = ({ gateway }: CallerView) => gateway().refusal(clusterRule, clusterResource) === null
 
 /** Returns the named topic. Without a name, returns all topics that the caller may describe, except internal ones. */
-export function selectTopics({ see }: Seen, name: string | undefined): readonly Topic[] {
+export function selectTopics({ see }: CallerView, name: string | undefined): readonly Topic[] {
   const overview = see()
   if (name === undefined) return overview.topics().filter(({ internal }) => !internal)
   const topic = overview.topic(name)

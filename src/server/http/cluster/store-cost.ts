@@ -6,14 +6,14 @@ import { amazonsReplicationPrices, type Load, monthlyCost } from '../../../confi
 import type { Topic } from '../../../engine/api/storage.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
-import { breathe, type Seen } from '../subject.ts'
+import { type CallerView, yieldToEventLoop } from '../subject.ts'
 import { costliestMax, type StoreCost } from './types.ts'
 
 type RequestRates = Record<keyof Load['requestsPerSecond'], number>
 
 const noRequests = (): RequestRates => ({ put: 0, get: 0, list: 0 })
 
-export async function describeStoreCost({ broker, engine, see }: Seen, { query }: ReadCall): Promise<StoreCost> {
+export async function describeStoreCost({ broker, engine, see }: CallerView, { query }: ReadCall): Promise<StoreCost> {
   parametersIn(query, [])
   const { archive } = engine()
   if (archive === null) return { cost: null }
@@ -33,7 +33,7 @@ export async function describeStoreCost({ broker, engine, see }: Seen, { query }
   const bytes = new Map<TopicId, number>()
   for (const { id, partitions } of engine().topics()) {
     const archived = partitions.reduce((sum, partition) => sum + archive.shareOf(partition).archivedBytes, 0)
-    if (bytes.set(id, archived).size % 100 === 0) await breathe()
+    if (bytes.set(id, archived).size % 100 === 0) await yieldToEventLoop()
   }
   const { storePrices } = see()
   const costOf = (storedBytes: number, requestsPerSecond: RequestRates) =>

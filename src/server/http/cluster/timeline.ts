@@ -3,21 +3,21 @@
 import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-events.ts'
 import { nodeEventsApi } from '../../../broker/activity/messages.ts'
 import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../broker/activity/node-events.ts'
-import { inTurns } from '../../../io/steps.ts'
+import { runSteps } from '../../../io/steps.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { maySeeCluster, selectTopics } from './selection.ts'
 import { eventsOfKindMax, type Timeline, type TimelineEvent } from './types.ts'
 
 const leaseMsMax = 10_000
 
-export async function describeTimeline(seen: Seen, { query }: ReadCall): Promise<Timeline> {
+export async function describeTimeline(seen: CallerView, { query }: ReadCall): Promise<Timeline> {
   const { topic } = parametersIn(query, ['topic'])
   const { metadata } = seen.engine().node
   const topics = selectTopics(seen, topic).flatMap(({ id }) => metadata.topics.get(id) ?? [])
   const [seals, ofNodes] = await Promise.all([
-    inTurns(seen.clock, chainEvents(topics)),
+    runSteps(seen.clock, chainEvents(topics)),
     maySeeCluster(seen) ? nodeEvents(seen) : [],
   ])
   const events: TimelineEvent[] = [
@@ -43,7 +43,7 @@ function timeOf({ kind, nodeId, atMs }: NodeEvent, seals: readonly ChainEvent[])
   return (kind === 'down' ? seals.findLast(isCause)?.atMs : undefined) ?? atMs
 }
 
-async function nodeEvents({ broker }: Seen): Promise<NodeEvent[]> {
+async function nodeEvents({ broker }: CallerView): Promise<NodeEvent[]> {
   const replies = await broker().activity.askAll(nodeEventsApi, {})
   // A node that runs a later release may report unknown kinds.
   const isKnown = (event: { readonly kind: string }): event is NodeEvent =>

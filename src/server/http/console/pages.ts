@@ -56,7 +56,7 @@ export function consolePages(log: RateLimitedLog) {
 }
 
 async function send(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
-  const [{ consoleFiles }, { takesGzip }] = await Promise.all([import('./files.ts'), import('../gzip.ts')])
+  const [{ consoleFiles }, { acceptsGzip }] = await Promise.all([import('./files.ts'), import('../gzip.ts')])
   const name = path.slice(folder.length)
   // The page's links are relative, so it works only at the root.
   if (path === folder || name === 'index.html') return void response.writeHead(302, { location: '../' }).end()
@@ -67,7 +67,7 @@ async function send(request: IncomingMessage, response: ServerResponse, path: st
   }
   const headers = { ...commonHeaders, etag: file.etag }
   if (request.headers['if-none-match']?.includes(file.etag)) return void response.writeHead(304, headers).end()
-  const gzipped = takesGzip(request.headers['accept-encoding']) ? file.gzipped : null
+  const gzipped = acceptsGzip(request.headers['accept-encoding']) ? file.gzipped : null
   const body = gzipped ?? file.plain
   response.writeHead(200, {
     ...headers,

@@ -2,21 +2,21 @@
 
 import { array, integer, nullable, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { Broker } from '../../../broker/broker.ts'
-import { readPage, sentenceOf } from '../../../broker/gateway/browse/pages.ts'
+import { errorMessageOf, readPage } from '../../../broker/gateway/browse/pages.ts'
 import type { PageRecord } from '../../../broker/gateway/browse/types.ts'
 import * as schemas from '../../../broker/gateway/browse/types.ts'
 import { beginExport, readOne } from '../../../broker/gateway/browse/whole-records.ts'
-import type { Door } from '../../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../../../broker/gateway/outcomes.ts'
 import { kindOfRefusal } from '../../../broker/gateway/refusal-kinds.ts'
 import { exportFormats, type ScanOutput, type Search, searchFields } from '../../../io/record-scan.ts'
 import { exportHead } from '../../../wire/record-export.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, integerIn, parametersIn } from '../query.ts'
-import { type ReadCall, type Routes, read, Streamed } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import { type ReadCall, type Routes, read, StreamedResponse } from '../route.ts'
+import type { CallerView } from '../subject.ts'
 import { placeMax, searchCharsMax, selectionIn, selectionParameters } from './query.ts'
-import { Turns } from './turns.ts'
+import { ReadSlots } from './turns.ts'
 
 const pageLimit = { byDefault: 50, max: 500 }
 const recordPreviewBytes = 256 * 1024
@@ -100,7 +100,7 @@ export const recordRoutes: Routes = {
   [`${oneRecord}/value`]: fieldRoute('downloadRecordValue', 'value'),
 }
 
-async function listRecords(seen: Seen, { params, query, signal }: ReadCall) {
+async function listRecords(seen: CallerView, { params, query, signal }: ReadCall) {
   const given = parametersIn(query, [...selectionParameters, 'limit'])
   const selection = selectionIn(params.name, given)
   const limit = integerIn(given.limit ?? String(pageLimit.byDefault), 'limit', 1, pageLimit.max)
@@ -113,12 +113,12 @@ async function listRecords(seen: Seen, { params, query, signal }: ReadCall) {
   return page
 }
 
-async function describeRecord(seen: Seen, call: ReadCall): Promise<PageRecord> {
+async function describeRecord(seen: CallerView, call: ReadCall): Promise<PageRecord> {
   const { partition, record } = await recordAt(seen, call, { as: 'previews', fieldBytesMax: recordPreviewBytes })
   return { partition, ...record }
 }
 
-async function downloadField(seen: Seen, call: ReadCall, field: 'key' | 'value'): Promise<Streamed> {
+async function downloadField(seen: CallerView, call: ReadCall, field: 'key' | 'value'): Promise<StreamedResponse> {
   const { partition, record, bytes } = await recordAt(seen, call, { as: field })
   if (record[field] === null)
     throw new HttpProblem('UNKNOWN_RECORD', `the record's ${field} is null`, 'see docs/http.md')
@@ -126,7 +126,7 @@ async function downloadField(seen: Seen, call: ReadCall, field: 'key' | 'value')
   return download(seen, 'application/octet-stream', name, [bytes])
 }
 
-async function recordAt(seen: Seen, { params, query, signal }: ReadCall, output: ScanOutput) {
+async function recordAt(seen: CallerView, { params, query, signal }: ReadCall, output: ScanOutput) {
   parametersIn(query, [])
   const partition = integerIn(params['partition'], 'the partition')
   const offset = integerIn(params['offset'], 'the offset', 0, placeMax)
@@ -137,7 +137,7 @@ async function recordAt(seen: Seen, { params, query, signal }: ReadCall, output:
   throw new HttpProblem('UNKNOWN_RECORD', `there is no record at offset ${offset} of partition ${partition}`, found.why)
 }
 
-async function exportRecords(seen: Seen, { params, query, signal }: ReadCall): Promise<Streamed> {
+async function exportRecords(seen: CallerView, { params, query, signal }: ReadCall): Promise<StreamedResponse> {
   const given = parametersIn(query, [...selectionParameters, 'format'])
   const selection = selectionIn(params.name, given)
   const format = choiceIn(given.format, 'format', exportFormats)
@@ -162,7 +162,7 @@ async function exportRecords(seen: Seen, { params, query, signal }: ReadCall): P
  * Validates a search pattern by scanning zero records. An invalid pattern is then rejected even if there are no
  * records, and before an export begins.
  */
-async function searchRefusal(gateway: Door, topic: string, search: Search | null): Promise<Refused | null> {
+async function searchRefusal(gateway: Gateway, topic: string, search: Search | null): Promise<Refused | null> {
   if (search?.isPattern !== true || gateway.readable(topic).error !== 'NONE') return null
   const done = await gateway.scanRecords({
     ...{ batches: new Uint8Array(), transactions: new Map(), from: 0, to: 0, isBackward: false },
@@ -172,11 +172,11 @@ async function searchRefusal(gateway: Door, topic: string, search: Search | null
   return 'refusal' in done.scanned ? { error: 'INVALID_REGULAR_EXPRESSION', message: done.scanned.refusal } : null
 }
 
-const limits = new WeakMap<Broker, { readonly turns: Turns; downloads: number }>()
+const limits = new WeakMap<Broker, { readonly turns: ReadSlots; downloads: number }>()
 
-function limitsOf(seen: Seen) {
+function limitsOf(seen: CallerView) {
   const broker = seen.broker()
-  const found = limits.get(broker) ?? { turns: new Turns(4, 64), downloads: 0 }
+  const found = limits.get(broker) ?? { turns: new ReadSlots(4, 64), downloads: 0 }
   limits.set(broker, found)
   return found
 }
@@ -185,7 +185,7 @@ function limitsOf(seen: Seen) {
  * Runs `work` in one of the limited read slots. It waits for the client's fetch quota first, so that a throttled client
  * does not occupy a slot.
  */
-async function inTurn<T>(seen: Seen, work: (gateway: Door) => Promise<Done<T>>) {
+async function inTurn<T>(seen: CallerView, work: (gateway: Gateway) => Promise<Done<T>>) {
   const gateway = seen.gateway()
   const owedMs = gateway.owedMs(['consumer_byte_rate'])
   if (owedMs > quotaWaitMsMax) {
@@ -196,7 +196,12 @@ async function inTurn<T>(seen: Seen, work: (gateway: Door) => Promise<Done<T>>) 
   return succeeded(await limitsOf(seen).turns.run(() => work(gateway)))
 }
 
-function download(seen: Seen, type: string, name: string, chunks: Streamed['chunks'] | readonly Uint8Array[]) {
+function download(
+  seen: CallerView,
+  type: string,
+  name: string,
+  chunks: StreamedResponse['chunks'] | readonly Uint8Array[],
+) {
   const shared = limitsOf(seen)
   if (shared.downloads >= downloadsMax) {
     throw new HttpProblem(
@@ -213,7 +218,7 @@ function download(seen: Seen, type: string, name: string, chunks: Streamed['chun
       shared.downloads--
     }
   }
-  return new Streamed(type, counted(), name)
+  return new StreamedResponse(type, counted(), name)
 }
 
 function succeeded<T>(done: Done<T>): T {
@@ -227,5 +232,5 @@ function succeeded<T>(done: Done<T>): T {
   if (kind === 'denied') throw new HttpProblem('NOT_ALLOWED', message, 'reading records needs Read on the topic')
   if (kind === 'unknownTopic') throw new HttpProblem('UNKNOWN_TOPIC', message, '/api/v1/topics lists the topics')
   if (kind === 'failed') throw new HttpProblem('FAILED', message, "see the broker's log")
-  throw new HttpProblem('UNAVAILABLE', sentenceOf(done), 'try again, at any node')
+  throw new HttpProblem('UNAVAILABLE', errorMessageOf(done), 'try again, at any node')
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { Turns } from './turns.ts'
+import { ReadSlots } from './turns.ts'
 
 test('a few run at a time and the others wait in order; past the bound only admitted work may wait; a failure frees its turn', async () => {
-  const turns = new Turns(2, 1)
+  const turns = new ReadSlots(2, 1)
   const started: number[] = []
   const ends = [0, 1, 2, 3, 4].map(() => Promise.withResolvers<void>())
   const run = (i: number, isAdmitted = false) =>

@@ -4,7 +4,7 @@
  */
 import { HttpProblem } from '../problem.ts'
 
-export class Turns {
+export class ReadSlots {
   readonly #waitingMax: number
   readonly #waiting: (() => void)[] = []
   #free: number

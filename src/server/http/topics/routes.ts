@@ -17,14 +17,14 @@ import {
 import { changeConfigs, describeConfigs } from '../../../broker/gateway/admin/topic-configs.ts'
 import type { ConfigChange, Cut, Move } from '../../../broker/gateway/admin/types.ts'
 import * as schemas from '../../../broker/gateway/admin/types.ts'
-import type { Door } from '../../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { Done } from '../../../broker/gateway/outcomes.ts'
 import type { SeenTopic } from '../../../broker/gateway/requests.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
-import type { Seen } from '../subject.ts'
+import type { CallerView } from '../subject.ts'
 import { listIn, objectIn, textIn, wrongField } from '../writes/fields.ts'
 import { indexesIn, partitionsMax, resultOf, targetIn, targetNames, textOrNullIn, wholeIn } from './asked.ts'
 import {
@@ -232,24 +232,24 @@ export const topicRoutes: Routes = {
   }),
 }
 
-function carryOut<T extends object>(gateway: Door, work: (context: RequestContext) => Promise<Done<T>>) {
+function carryOut<T extends object>(gateway: Gateway, work: (context: RequestContext) => Promise<Done<T>>) {
   return resultOf<T>(gateway.withContext('admin', work))
 }
 
-function showTrim(seen: Seen, call: ReadCall) {
+function showTrim(seen: CallerView, call: ReadCall) {
   const query = parametersIn(call.query, ['to', 'value', 'partitions'])
   const wanted = { target: targetIn(query, trimTargets), indexes: indexesIn(query.partitions) }
   return carryOut(seen.gateway(), context => previewTrim(context, call.params.name, wanted))
 }
 
-function showReset(seen: Seen, call: ReadCall) {
+function showReset(seen: CallerView, call: ReadCall) {
   const query = parametersIn(call.query, ['to', 'value', 'topic', 'partitions'])
   const asked = { target: targetIn(query, targetNames), topic: query.topic, indexes: indexesIn(query.partitions) }
   if (asked.indexes !== undefined && asked.topic === undefined) throw wrongField('partitions', 'needs a topic')
   return carryOut(seen.gateway(), context => previewReset(context, lagPartsOf(seen), call.params.name, asked))
 }
 
-function showDead(seen: Seen, call: ReadCall) {
+function showDead(seen: CallerView, call: ReadCall) {
   const { limit = '50', after } = parametersIn(call.query, ['limit', 'after'])
   const place = after === undefined ? undefined : /^(\d{1,9})-(\d{1,15})$/.exec(after)
   if (place === null) throw wrongField('after', 'must be the `next` of the previous page')

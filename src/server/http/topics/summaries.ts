@@ -2,8 +2,8 @@
 import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
-import { groupLags, groupPositions, type LagParts } from '../../../broker/gateway/admin/group-lags.ts'
-import { RecentLags } from '../../../broker/gateway/admin/recent-lags.ts'
+import { groupLags, groupPositions, type LagDeps } from '../../../broker/gateway/admin/group-lags.ts'
+import { GroupLagCache } from '../../../broker/gateway/admin/recent-lags.ts'
 import type {
   GroupDetails,
   GroupLag,
@@ -22,7 +22,7 @@ import type { Topic } from '../../../engine/api/storage.ts'
 import type { Query } from '../paging.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, flagIn, parametersIn } from '../query.ts'
-import { breathe, type Seen } from '../subject.ts'
+import { type CallerView, yieldToEventLoop } from '../subject.ts'
 import { resultOf, windowIn, within } from './asked.ts'
 
 export const topicOrders = bothWays([
@@ -43,11 +43,11 @@ const namedInRowMax = 3
 /** The number of partitions summed up before yielding to the event loop. */
 const stepMax = 500
 
-export function lagPartsOf(seen: Seen): LagParts {
+export function lagPartsOf(seen: CallerView): LagDeps {
   return { overview: seen.see(), queues: seen.queues(), clock: seen.clock, node: seen.engine() }
 }
 
-export async function listTopics(seen: Seen, given: Query): Promise<TopicSummaries> {
+export async function listTopics(seen: CallerView, given: Query): Promise<TopicSummaries> {
   const query = parametersIn(given, ['contains', 'internal', 'sort', 'recent', 'skip', 'limit'])
   const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', topicOrders)]
   const withInternal = flagIn(query.internal, 'internal')
@@ -73,7 +73,7 @@ export async function listTopics(seen: Seen, given: Query): Promise<TopicSummari
   return { topics, total: all.length, groupsComplete, ...facts }
 }
 
-export async function describeTopic(seen: Seen, name: string, query: Query): Promise<TopicDetails> {
+export async function describeTopic(seen: CallerView, name: string, query: Query): Promise<TopicDetails> {
   const acceptsRecent = flagIn(parametersIn(query, ['recent']).recent, 'recent')
   const topic = await topicOf(seen, name)
   const { rows, groupsComplete } = await summarize(seen, [topic], acceptsRecent)
@@ -86,7 +86,7 @@ export async function describeTopic(seen: Seen, name: string, query: Query): Pro
   return { ...(rows[0] as TopicSummary), groupsComplete, may, trimmable: whyNotTrimmed(topic) === null }
 }
 
-export async function listPartitions(seen: Seen, name: string, query: Query): Promise<PartitionSummaries> {
+export async function listPartitions(seen: CallerView, name: string, query: Query): Promise<PartitionSummaries> {
   const window = windowIn(parametersIn(query, ['skip', 'limit']))
   const { partitions, settings, replicationFactor } = await topicOf(seen, name)
   const page = within(partitions, window)
@@ -98,7 +98,7 @@ export async function listPartitions(seen: Seen, name: string, query: Query): Pr
   }
 }
 
-export async function listGroups(seen: Seen, given: Query): Promise<GroupSummaries> {
+export async function listGroups(seen: CallerView, given: Query): Promise<GroupSummaries> {
   const query = parametersIn(given, ['contains', 'kind', 'topic', 'sort', 'recent', 'skip', 'limit'])
   const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', groupOrders)]
   const kind = choiceIn(query.kind, 'kind', groupKinds)
@@ -121,7 +121,7 @@ export async function listGroups(seen: Seen, given: Query): Promise<GroupSummari
   return { groups: within(rows, window).map(groupRow), total: rows.length, complete }
 }
 
-export async function describeGroup(seen: Seen, id: string): Promise<GroupDetails> {
+export async function describeGroup(seen: CallerView, id: string): Promise<GroupDetails> {
   const group = await groupPositions(lagPartsOf(seen), id)
   if (group === 'LOADING')
     throw new HttpProblem(
@@ -141,7 +141,7 @@ export async function describeGroup(seen: Seen, id: string): Promise<GroupDetail
   return { ...group, deadLetterTopic: isShown ? name : null, may }
 }
 
-async function summarize(seen: Seen, topics: readonly Topic[], acceptsRecent: boolean) {
+async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRecent: boolean) {
   const parts = lagPartsOf(seen)
   const partitions = topics.flatMap(topic => topic.partitions)
   const [extents, activity, { readers, groupsComplete }] = await Promise.all([
@@ -160,7 +160,7 @@ async function summarize(seen: Seen, topics: readonly Topic[], acceptsRecent: bo
     steps += topic.partitions.length
     if (steps < stepMax) continue
     steps = 0
-    await breathe()
+    await yieldToEventLoop()
   }
   return { rows, groupsComplete }
 }
@@ -168,19 +168,19 @@ async function summarize(seen: Seen, topics: readonly Topic[], acceptsRecent: bo
 const noActivity = { recordsInPerSecond: null, bytesInPerSecond: null, bytesOutPerSecond: null, lastWriteMs: null }
 
 /** The consumer groups and their lag, by topic. */
-async function readersOf(seen: Seen, acceptsRecent: boolean) {
+async function readersOf(seen: CallerView, acceptsRecent: boolean) {
   const { isComplete, groups } = await seen.see().allGroups()
   const lags = await lagsOf(seen, groups, acceptsRecent)
   const pairs = lags.flatMap(({ id, topics }) => topics.map(one => ({ id, ...one })))
   return { readers: Map.groupBy(pairs, ({ topic }) => topic), groupsComplete: isComplete && lags.every(isReported) }
 }
 
-const recentLags = new WeakMap<Broker, RecentLags>()
+const recentLags = new WeakMap<Broker, GroupLagCache>()
 
-function lagsOf(seen: Seen, listed: readonly ListedGroup[], acceptsRecent: boolean): Promise<GroupLag[]> {
+function lagsOf(seen: CallerView, listed: readonly ListedGroup[], acceptsRecent: boolean): Promise<GroupLag[]> {
   const parts = lagPartsOf(seen)
   const { principal, alias, clientHost } = seen.caller
-  const recent = recentLags.get(seen.broker()) ?? new RecentLags()
+  const recent = recentLags.get(seen.broker()) ?? new GroupLagCache()
   recentLags.set(seen.broker(), recent)
   return recent.of({
     caller: JSON.stringify([principal, alias, clientHost]),
@@ -226,10 +226,10 @@ function matcherOf(contains = ''): (name: string) => boolean {
 }
 
 /** Also finds a topic that another node has just created. */
-async function topicOf(seen: Seen, name: string): Promise<Topic> {
+async function topicOf(seen: CallerView, name: string): Promise<Topic> {
   return (await resultOf(seen.gateway().find(name))).topic
 }
 
-function fromContext<T extends object>(seen: Seen, read: (context: RequestContext) => T) {
+function fromContext<T extends object>(seen: CallerView, read: (context: RequestContext) => T) {
   return resultOf<T>(seen.gateway().withContext('describe', async context => ({ ...done, ...read(context) })))
 }

@@ -9,7 +9,7 @@ import { bodyTooLarge } from '../write-guard.ts'
 /** Limits the number of JSON values, because a body of empty objects takes twenty times its size once parsed. */
 const valuesMax = 200_000
 
-export class Body implements BudgetMember {
+export class RequestBody implements BudgetMember {
   readonly #request: IncomingMessage
   readonly #budget: RequestBudget
   #chunks: Buffer[] = []

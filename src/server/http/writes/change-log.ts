@@ -20,7 +20,7 @@ export interface Change {
   readonly params: PathParams
 }
 
-export class ChangeLog {
+export class HttpAuditLog {
   readonly #log: Logger
   readonly #denials: RateLimitedLog
 

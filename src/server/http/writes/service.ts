@@ -13,24 +13,24 @@ import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
 import { CallerGateways } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
-import type { Waits } from '../../net/waits.ts'
-import { answer, refuse } from '../answer.ts'
-import type { Callers, HttpCaller } from '../callers.ts'
+import type { LongPolls } from '../../net/waits.ts'
+import { refuse, sendJson } from '../answer.ts'
+import type { HttpAuthenticator, HttpCaller } from '../callers.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
 import type { FoundRoute, PathParams, Reply, WriteRoute } from '../route.ts'
 import type { Writes } from '../server.ts'
-import { type Subject, seenBy } from '../subject.ts'
-import { Body } from './body.ts'
-import type { ChangeLog } from './change-log.ts'
+import { callerViewOf, type NodeAccess } from '../subject.ts'
+import { RequestBody } from './body.ts'
+import type { HttpAuditLog } from './change-log.ts'
 
-export interface WriteServiceParts {
-  readonly subject: Subject
+export interface HttpWriteServiceDeps {
+  readonly subject: NodeAccess
   /** Shared with the read routes. */
-  readonly waits: Waits
+  readonly waits: LongPolls
   /** Runs `work`, but not while the broker is being replaced. */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
-  readonly callers: Callers
-  readonly changes: ChangeLog
+  readonly callers: HttpAuthenticator
+  readonly changes: HttpAuditLog
   readonly limits: SharedLimits
   /** Called to exempt a connection from the HTTP port's own connection limit. */
   readonly onAdmitted: (socket: Socket) => void
@@ -41,13 +41,13 @@ export interface WriteServiceParts {
 const quotaWaitMsMax = 5_000
 const responseBytesMax = 1 << 20
 
-export class WriteService implements Writes {
-  readonly #parts: WriteServiceParts
+export class HttpWriteService implements Writes {
+  readonly #parts: HttpWriteServiceDeps
   readonly #gateways = new CallerGateways()
   readonly #admitted = new WeakSet<Socket>()
   readonly #inFlight = new Set<Promise<void>>()
 
-  constructor(parts: WriteServiceParts) {
+  constructor(parts: HttpWriteServiceDeps) {
     this.#parts = parts
   }
 
@@ -89,7 +89,7 @@ export class WriteService implements Writes {
     const owedMs = this.#owedMs(caller, route)
     if (owedMs > 0) await sleep(this.#parts.clock, owedMs)
     if (request.headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
-    const body = new Body(request, limits.requests)
+    const body = new RequestBody(request, limits.requests)
     const ends: (() => void)[] = []
     const change = { request, caller, route, params }
     try {
@@ -105,7 +105,7 @@ export class WriteService implements Writes {
             params,
             caller,
             sessions: callers.sessions,
-            seen: () => seenBy(subject, caller),
+            seen: () => callerViewOf(subject, caller),
             body: body.parse(),
             bodyBytes: body.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
@@ -177,7 +177,7 @@ export class WriteService implements Writes {
       onUnsent?.()
       return
     }
-    const bytes = answer(request, response, status, body)
+    const bytes = sendJson(request, response, status, body)
     responses.charge(bytes)
     // Also listen on the socket: a response queued behind another gets no event when the connection closes.
     const settle = (isSent: boolean) => {

@@ -13,7 +13,7 @@ import { nodeRandom } from '../../../platform/random.ts'
 import type { ArrivedFrame } from '../../../wire/frame.ts'
 import type { ClusterSettings } from '../../settings/cluster-settings.ts'
 import type { SentRope } from '../calls.ts'
-import { type PeerAddress, type PeerIdentity, type PeerListener, Peers, type PeerTiming } from '../network.ts'
+import { type PeerAddress, type PeerIdentity, type PeerListener, PeerNetwork, type PeerTiming } from '../network.ts'
 import type { PeerTransport } from '../transport.ts'
 
 export const clusterId = 'c1'.repeat(16) as TopicId
@@ -30,7 +30,7 @@ export interface TestNodeOptions {
 
 /** Whatever happens at a node, in order: `up 2`, `down 2`, `leaving from 2`. */
 export class TestNode implements PeerListener {
-  readonly peers: Peers
+  readonly peers: PeerNetwork
   readonly events: string[] = []
   readonly messages: PeerMessage[] = []
   readonly logged: string[]
@@ -38,7 +38,7 @@ export class TestNode implements PeerListener {
   onCall: (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null> = async () => null
   readonly #wakes = new Set<() => void>()
 
-  constructor(peers: Peers, logged: string[]) {
+  constructor(peers: PeerNetwork, logged: string[]) {
     this.peers = peers
     this.logged = logged
   }
@@ -128,7 +128,7 @@ export class TestCluster {
     }
     const { host, port } = this.#addressOf(nodeId)
     await this.#stopKeeping(nodeId)
-    const peers = await Peers.listen(
+    const peers = await PeerNetwork.listen(
       {
         nodeId: nodeId as NodeId,
         listen: { host: '127.0.0.1', port },

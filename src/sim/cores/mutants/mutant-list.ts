@@ -57,7 +57,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     chain('state.ts', "'batches' in message ? withoutBytes(chain, message) : message", 'message'),
   ]),
   planted('close', 'answers a lone acknowledgement before it is on the own disk', 5, [
-    chain('writer.ts', ': ownCopy(turn.chain, writer).durableEnd', ': ownCopy(turn.chain, writer).end'),
+    chain('writer.ts', ': ownReplica(turn.chain, writer).durableEnd', ': ownReplica(turn.chain, writer).end'),
   ]),
   planted('close', 'goes on acknowledging alone without a lease', 5, [
     chain(
@@ -112,7 +112,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     chain('writer.ts', 'if (count >= ackQuorum) best', 'if (count >= replicas.length) best'),
   ]),
   planted('close', 'does not tell replicas what is committed', 4, [
-    chain('writer.ts', '  if (!isAlone(writer)) chain.unpublished.add(writer.segment)\n', ''),
+    chain('writer.ts', '  if (!hasNoRemoteReplicas(writer)) chain.unpublished.add(writer.segment)\n', ''),
     chain(
       'writer.ts',
       'if (writer.commit > writer.base && from.nodeId',
@@ -214,8 +214,8 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('rivals', 'drops what the record does not name', 42, [
     chain(
       'record.ts',
-      '  if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {\n    dropCopy',
-      '  if (record.version >= 0) {\n    dropCopy',
+      '  if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {\n    dropReplica',
+      '  if (record.version >= 0) {\n    dropReplica',
     ),
   ]),
   planted('close', 'deletes a segment of which a part is wanted', 3, [

@@ -2,13 +2,13 @@
  * Scenarios in which sealed segments are uploaded to tiered storage and deleted from the disks, during load and faults.
  */
 import { isReleased } from '../../../chain/segment.ts'
-import { Archivist } from '../archive.ts'
+import { SimTiering } from '../archive.ts'
 import type { ClusterRun, ClusterScenario } from '../run.ts'
 import { close } from './close.ts'
 import { story } from './stage.ts'
 
 function archiveInTrouble(run: ClusterRun): void {
-  const archivist = new Archivist(run.cluster, run.prng.fork(), 20)
+  const archivist = new SimTiering(run.cluster, run.prng.fork(), 20)
   run.trouble()
   archivist.stop()
   if (archivist.reached.releases > 0) run.reach('archived')
@@ -29,7 +29,7 @@ const newDisk = story(
   stage => {
     stage.begin()
     const { cluster, prng } = stage
-    const archivist = new Archivist(cluster, prng.fork(), 10)
+    const archivist = new SimTiering(cluster, prng.fork(), 10)
     const released = () => stage.record.chain.filter(isReleased)
     stage.until('some history is in the archive only', () => released().length >= 3)
     archivist.stop()

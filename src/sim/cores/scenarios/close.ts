@@ -5,7 +5,7 @@
  */
 import type { Prng } from '../../../base/prng.ts'
 import type { Conditions } from '../conditions.ts'
-import type { Troubles } from '../nemesis.ts'
+import type { FaultIntervals } from '../nemesis.ts'
 import type { ClusterScenario } from '../run.ts'
 
 export const close: ClusterScenario = {
@@ -50,6 +50,6 @@ function closer({ tuning, troubles, clients, ...drawn }: Conditions, prng: Prng)
   }
 }
 
-function closerTogether(troubles: Troubles): Troubles {
+function closerTogether(troubles: FaultIntervals): FaultIntervals {
   return Object.fromEntries(Object.entries(troubles).map(([trouble, gapMs]) => [trouble, gapMs / 4]))
 }

@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
-import { isAppendOf, isAsking, isChain, type Stage, story } from './stage.ts'
+import { isAppendOf, isChain, isProposalOf, type Stage, story } from './stage.ts'
 
 const five = { tuning: { nodes: 5 } } as const
 
@@ -49,7 +49,7 @@ const wipedBeforeSeal = story(
     stage.begin()
     const { open, cluster, prng, writer } = stage
     stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
-    const asks = stage.hold((_, __, message) => isAsking(message, 'completeRecovery'))
+    const asks = stage.hold((_, __, message) => isProposalOf(message, 'completeRecovery'))
     const [first, second] = stage.others as [NodeId, NodeId]
     cluster.crash(writer)
     stage.until('a recovery asks for its seal', () => asks.kept.length > 0)
@@ -72,7 +72,7 @@ const wipedRecoverer = story(
     stage.begin()
     const { open, cluster, writer } = stage
     stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
-    const asks = stage.hold((_, __, message) => isAsking(message, 'completeRecovery'))
+    const asks = stage.hold((_, __, message) => isProposalOf(message, 'completeRecovery'))
     cluster.crash(writer)
     stage.until('a recovery asks for its seal', () => asks.kept.length > 0)
     replaceDisk(stage, asks.kept[0]?.from as NodeId)

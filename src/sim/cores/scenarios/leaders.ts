@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../base/ids.ts'
 import type { ReadCommand } from '../../../cluster/commands.ts'
 import type { ClusterScenario } from '../run.ts'
-import { isAsking, isChain, isReplicating, type Stage, story } from './stage.ts'
+import { isChain, isProposalOf, isReplicating, type Stage, story } from './stage.ts'
 
 /** Five nodes, so that the metadata quorum survives the loss of its leader and one more node. */
 const five = { tuning: { nodes: 5 } } as const
@@ -58,7 +58,7 @@ const outcomeUnknown = story(
     stage.begin()
     const { open, cluster, prng, writer } = stage
     stage.leadAwayFrom(writer)
-    const asks = stage.watch((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const asks = stage.watch((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     if (prng.chance(0.5)) stage.roll()
     else stage.rotate()
     stage.until('the writer asks for its seal', () => asks.count > 0)
@@ -88,7 +88,7 @@ const appliedTwice = (command: 'sealAndOpen' | 'completeRecovery'): ClusterScena
       stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
       const echoes: (() => void)[] = []
       cluster.network.interceptors.push((_, __, message, deliver) => {
-        if (isAsking(message as Parameters<typeof isAsking>[0], command)) echoes.push(deliver)
+        if (isProposalOf(message as Parameters<typeof isProposalOf>[0], command)) echoes.push(deliver)
         return false
       })
       if (command === 'completeRecovery') cluster.crash(open.writer)
@@ -113,7 +113,9 @@ const forwarded = story(
     stage.begin()
     const { open, writer } = stage
     const old = stage.leadAwayFrom(writer)
-    const asks = stage.hold((from, to, message) => from === writer && to === old && isAsking(message, 'sealAndOpen'))
+    const asks = stage.hold(
+      (from, to, message) => from === writer && to === old && isProposalOf(message, 'sealAndOpen'),
+    )
     stage.roll()
     stage.until('the writer asks for its seal', () => asks.kept.length > 0)
     stage.leadAwayFrom(old)
@@ -131,7 +133,7 @@ const behind = story(
     stage.begin()
     const { open, cluster, prng, writer } = stage
     stage.leadAwayFrom(writer)
-    const asks = stage.watch((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const asks = stage.watch((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     stage.rotate()
     stage.until('the writer asks for its seal', () => asks.count > 0)
     const hears = stage.lose((_, to, message) => to === writer && !isChain(message))

@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
 import { unevenTail } from './crashes.ts'
-import { isAsking, isChain, type Stage, story } from './stage.ts'
+import { isChain, isProposalOf, type Stage, story } from './stage.ts'
 
 /** Five nodes, so that the metadata quorum survives the loss of the writer and one more node. */
 const five = { tuning: { nodes: 5 } } as const
@@ -65,7 +65,7 @@ const oldAsks = story(
     stage.begin()
     const { open, cluster, prng } = stage
     const recoverer = firstRecoverer(stage)
-    const asks = stage.hold((from, _, message) => from === recoverer && isAsking(message, 'completeRecovery'))
+    const asks = stage.hold((from, _, message) => from === recoverer && isProposalOf(message, 'completeRecovery'))
     stage.until('it asks for its seal', () => asks.kept.length > 0)
     const first = stage.open.recoveryEpoch ?? 0
     cluster.startNode(open.writer)
@@ -153,7 +153,7 @@ const sealFirst = story(
     const { open, prng, writer } = stage
     leadOutside(stage)
     const recoverer = prng.pick(stage.others)
-    const begins = stage.hold((from, _, message) => from === recoverer && isAsking(message, 'beginRecovery'))
+    const begins = stage.hold((from, _, message) => from === recoverer && isProposalOf(message, 'beginRecovery'))
     stage.recover(recoverer)
     stage.roll()
     stage.until('both have asked', () => begins.kept.length > 0)
@@ -174,7 +174,7 @@ const recoveryFirst = story(
     const { open, prng, writer } = stage
     leadOutside(stage)
     const recoverer = prng.pick(stage.others)
-    const seals = stage.hold((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const seals = stage.hold((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     if (prng.chance(0.5)) stage.roll()
     else stage.rotate()
     stage.until('the writer asks for its seal', () => seals.kept.length > 0)

@@ -1,7 +1,7 @@
 /** Scenarios with segments and uncommitted tails of boundary sizes, where off-by-one errors occur. */
 import type { NodeId } from '../../../base/ids.ts'
 import type { ClusterScenario } from '../run.ts'
-import { isAppendOf, isAsking, isChain, story } from './stage.ts'
+import { isAppendOf, isChain, isProposalOf, story } from './stage.ts'
 
 const emptySegment = story(
   'empty-segment',
@@ -105,7 +105,7 @@ const sizeLimit = story(
     const { prng, run, writer } = stage
     stage.leadAwayFrom(writer)
     const { open } = stage
-    const asks = stage.hold((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const asks = stage.hold((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     const isFull = () => stage.writing(writer, open.id)?.phase === 'frozen'
     stage.until('the segment is full', () => isFull() || stage.open.writer !== writer)
     const { tallies } = run.clients

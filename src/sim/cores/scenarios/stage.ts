@@ -20,10 +20,10 @@ import type { ClusterRun, ClusterScenario } from '../run.ts'
 import { type Staging, staged } from './staging.ts'
 
 /** Ends a story early, because a condition that it needs did not occur. */
-class StoryCut extends Error {}
+class StoryAborted extends Error {}
 
 /** A predicate that selects messages. */
-export type Meant = (from: number, to: number, message: PeerMessage) => boolean
+export type MessageFilter = (from: number, to: number, message: PeerMessage) => boolean
 
 const waitLimitMs = 15_000
 
@@ -38,7 +38,7 @@ export function story(
       tell(new Stage(clusterRun))
       if (!clusterRun.cluster.isBroken) clusterRun.reach(name)
     } catch (error) {
-      if (!(error instanceof StoryCut)) throw error
+      if (!(error instanceof StoryAborted)) throw error
       clusterRun.cluster.note(`the story ends here: ${error.message}`)
     }
   }
@@ -124,19 +124,19 @@ export class Stage {
 
   wait(forMs: number): void {
     this.cluster.run(forMs)
-    if (this.cluster.isBroken) throw new StoryCut('something broke')
+    if (this.cluster.isBroken) throw new StoryAborted('something broke')
   }
 
   /** Runs the cluster until `isTrue`. Ends the story if that takes longer than `limitMs`. */
   until(what: string, isTrue: () => boolean, limitMs = waitLimitMs): void {
-    if (!this.cluster.until(isTrue, limitMs)) throw new StoryCut(`waited in vain for ${what}`)
+    if (!this.cluster.until(isTrue, limitMs)) throw new StoryAborted(`waited in vain for ${what}`)
     this.cluster.note(what)
   }
 
   /** Like `until`, but polls only every `everyMs`. For conditions that are expensive or that retry an action. */
   untilNowAndThen(what: string, isTrue: () => boolean, everyMs = 100, limitMs = waitLimitMs): void {
     for (let waitedMs = 0; !isTrue(); waitedMs += everyMs) {
-      if (waitedMs >= limitMs) throw new StoryCut(`waited in vain for ${what}`)
+      if (waitedMs >= limitMs) throw new StoryAborted(`waited in vain for ${what}`)
       this.wait(everyMs)
     }
     this.cluster.note(what)
@@ -144,7 +144,7 @@ export class Stage {
 
   /** Ends the story early, because the run has diverged from its script. */
   cut(why: string): never {
-    throw new StoryCut(why)
+    throw new StoryAborted(why)
   }
 
   /** Asserts a condition that must hold for every seed. A violation is reported as an anomaly. */
@@ -199,10 +199,10 @@ export class Stage {
     const napMs = 25
     this.cluster.stall(nodeId, napMs)
     for (let waitedMs = 0; !isTrue(); waitedMs += napMs / 2) {
-      if (waitedMs >= limitMs) throw new StoryCut(`waited in vain for ${what}`)
+      if (waitedMs >= limitMs) throw new StoryAborted(`waited in vain for ${what}`)
       this.cluster.host(nodeId).stall(napMs)
       this.cluster.until(isTrue, napMs / 2)
-      if (this.cluster.isBroken) throw new StoryCut('something broke')
+      if (this.cluster.isBroken) throw new StoryAborted('something broke')
     }
     this.cluster.note(what)
   }
@@ -251,7 +251,7 @@ export class Stage {
     const { leader } = this.cluster
     const id = this.cluster.partitionId(partition)
     const next = leader?.placementAway(id) ?? null
-    if (next === null) throw new StoryCut('there is no place for the next segment')
+    if (next === null) throw new StoryAborted('there is no place for the next segment')
     this.node(nodeId)?.feed({ type: 'recover', partition: id, segment: this.open.id, next, spares: [] })
   }
 
@@ -279,19 +279,19 @@ export class Stage {
 
   // ── messages
 
-  /** Holds back matching messages from now on, until `letGo` or `forget` is called. */
-  hold(isMeant: Meant): HeldBack {
+  /** Holds back matching messages from now on, until `releaseBufferedBytes` or `forget` is called. */
+  hold(isMeant: MessageFilter): HeldBack {
     return new HeldBack(this.cluster, isMeant)
   }
 
   /** Drops matching messages until the returned function is called. */
-  lose(isMeant: Meant): () => void {
+  lose(isMeant: MessageFilter): () => void {
     const held = this.hold(isMeant)
     return () => held.forget()
   }
 
   /** Counts matching messages as they are sent. */
-  watch(isMeant: Meant): { count: number } {
+  watch(isMeant: MessageFilter): { count: number } {
     const seen = { count: 0 }
     this.cluster.network.interceptors.unshift((from, to, message) => {
       if (isMeant(from, to, message as PeerMessage)) seen.count += 1
@@ -320,7 +320,7 @@ export class HeldBack {
   readonly #cluster: Cluster
   readonly #intercept: Cluster['network']['interceptors'][number]
 
-  constructor(cluster: Cluster, isMeant: Meant) {
+  constructor(cluster: Cluster, isMeant: MessageFilter) {
     this.#cluster = cluster
     this.#intercept = (from, to, message, deliver) => {
       if (!isMeant(from, to, message as PeerMessage)) return false
@@ -369,7 +369,7 @@ export function isAppendOf(message: PeerMessage, id: SegmentId): boolean {
 }
 
 /** Whether this message proposes a command of type `does` to the Raft leader. */
-export function isAsking(message: PeerMessage, does: ReadCommand['do']): boolean {
+export function isProposalOf(message: PeerMessage, does: ReadCommand['do']): boolean {
   return message.type === 'propose' && doesCommand(message.command, does)
 }
 

@@ -3,7 +3,7 @@
  * the writer.
  */
 import type { ClusterScenario } from '../run.ts'
-import { isAppendOf, isAsking, isChain, story } from './stage.ts'
+import { isAppendOf, isChain, isProposalOf, story } from './stage.ts'
 
 const duringRecovery = story(
   'zombie-resumes-during-recovery',
@@ -70,7 +70,7 @@ const ownSealInFlight = story(
     stage.begin()
     const { writer, open } = stage
     stage.leadAwayFrom(writer)
-    const seals = stage.hold((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const seals = stage.hold((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     if (stage.prng.chance(0.5)) stage.roll()
     else stage.rotate()
     stage.until('the writer asks for its seal', () => seals.kept.length > 0)
@@ -89,7 +89,7 @@ const ownSealApplied = story(
     stage.begin()
     const { writer, open } = stage
     stage.leadAwayFrom(writer)
-    const seals = stage.watch((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const seals = stage.watch((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     stage.rotate()
     stage.until('the writer asks for its seal', () => seals.count > 0)
     const hears = stage.lose((_, to, message) => to === writer && !isChain(message))
@@ -114,7 +114,7 @@ const diesWithOwnSeal = story(
     stage.begin()
     const { writer, open, prng, cluster } = stage
     stage.leadAwayFrom(writer)
-    const seals = stage.hold((from, _, message) => from === writer && isAsking(message, 'sealAndOpen'))
+    const seals = stage.hold((from, _, message) => from === writer && isProposalOf(message, 'sealAndOpen'))
     stage.rotate()
     stage.until('the writer asks for its seal', () => seals.kept.length > 0)
     cluster.crash(writer)

@@ -3,7 +3,7 @@
  * network that delays and loses. What is broken about it is switched on by a test.
  */
 import { Prng } from '../../../base/prng.ts'
-import type { ClientDoor, ProduceAnswer, ProduceRequest, ReadAnswer, ReadRecord } from '../client-door.ts'
+import type { ClientGateway, ProduceRequest, ReadRecord, SimProduceResponse, SimReadResponse } from '../client-door.ts'
 
 export interface Manners {
   /** Of requests, and again of answers. */
@@ -50,7 +50,7 @@ interface PartitionFacts {
 
 const sequenceCount = 2 ** 31
 
-export class FakeCluster implements ClientDoor {
+export class FakeCluster implements ClientGateway {
   readonly prng: Prng
   readonly partitions: number
   readonly nodes = [1, 2, 3]
@@ -116,7 +116,7 @@ export class FakeCluster implements ClientDoor {
     this.after(this.manners.delayMs, () => onAnswer(isKnown ? this.#of(partition).writer : null))
   }
 
-  produce(node: number, request: ProduceRequest, onAnswer: (answer: ProduceAnswer) => void): void {
+  produce(node: number, request: ProduceRequest, onAnswer: (answer: SimProduceResponse) => void): void {
     this.requests += 1
     this.#travel(() => {
       const answer = this.#produceNow(node, request)
@@ -124,13 +124,13 @@ export class FakeCluster implements ClientDoor {
     })
   }
 
-  #produceNow(node: number, request: ProduceRequest): ProduceAnswer {
+  #produceNow(node: number, request: ProduceRequest): SimProduceResponse {
     const facts = this.#of(request.partition)
     if (this.#chance.chance(this.manners.failover)) {
       facts.writer = (facts.writer % this.nodes.length) + 1
       facts.leaderEpoch += 1
     }
-    const refused = (error: string): ProduceAnswer => ({ ok: false, error, isDefinite: true })
+    const refused = (error: string): SimProduceResponse => ({ ok: false, error, isDefinite: true })
     if (node !== facts.writer) return refused('NOT_LEADER_OR_FOLLOWER')
     if (this.#chance.chance(this.manners.refusal)) {
       if (this.#chance.chance(this.manners.writesRefused)) this.#append(facts, request)
@@ -161,7 +161,7 @@ export class FakeCluster implements ClientDoor {
     partition: number,
     from: number,
     recordsMax: number,
-    onAnswer: (answer: ReadAnswer) => void,
+    onAnswer: (answer: SimReadResponse) => void,
   ): void {
     this.requests += 1
     this.#travel(() => {

@@ -6,9 +6,9 @@ import type { Engine } from '../../../engine/engine.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
 import { runNodes } from '../run.ts'
 import { disklessScenarios } from '../scenarios/diskless.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 
-const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
+const journalOf = ({ run }: DisklessFixture) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 
 test('a frozen writer acknowledges nothing that the takeover has not found', async () => {
   const scenario = disklessScenarios.find(({ name }) => name === 'nodes-stored-frozen')
@@ -19,7 +19,7 @@ test('a frozen writer acknowledges nothing that the takeover has not found', asy
 })
 
 test('a store that is away during a takeover holds up the stored topic alone, and loses nothing', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await run.createTopic('replicated', 3, {})
   await ground.createStored('stored', 1)
@@ -39,7 +39,7 @@ test('a store that is away during a takeover holds up the stored topic alone, an
 })
 
 test('batches that wait for the store fill a window and no more; then they are refused at once', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await run.createTopic('replicated', 3, {})
   await ground.createStored('stored', 30)
@@ -57,7 +57,7 @@ test('batches that wait for the store fill a window and no more; then they are r
 })
 
 test('a takeover waits where an acknowledged object is missing, and names it', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
   for (const value of ['<a>', '<b>', '<c>']) await ground.finish(ground.append('stored', 0, value))
@@ -74,7 +74,13 @@ test('a takeover waits where an acknowledged object is missing, and names it', a
 })
 
 test('the journal stays short, the cache is evicted, and a deleted topic leaves nothing but seals', async () => {
-  using ground = await Ground.start({ sharedMs: 0, ackMs: 1, cacheBytes: 0, taskIntervalMs: 200, metadataMs: 500 })
+  using ground = await DisklessFixture.start({
+    sharedMs: 0,
+    ackMs: 1,
+    cacheBytes: 0,
+    taskIntervalMs: 200,
+    metadataMs: 500,
+  })
   const { run, bucket } = ground
   await ground.createStored('stored', 1, { 'file.delete.delay.ms': '0' })
   for (let i = 0; i < 70; i++) {
@@ -104,7 +110,7 @@ test('the journal stays short, the cache is evicted, and a deleted topic leaves 
 })
 
 test('a store whose "only if new" is not atomic gets no stored topic, and the feature level stays', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   ground.bucket.overwrites = true
   const engine = ground.run.engines[0] as Engine
   const configs = new Map([['tidelog.flush', 'store']])
@@ -115,7 +121,7 @@ test('a store whose "only if new" is not atomic gets no stored topic, and the fe
 })
 
 test('a move does not wait for a repeated question, also where the next writer learns of it first', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   await ground.createStored('stored', 1)
   for (let move = 0; move < 8; move++) {
     await ground.finish(ground.append('stored', 0, 'before'))

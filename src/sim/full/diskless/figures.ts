@@ -3,16 +3,17 @@
  * counts: `node src/sim/full/diskless/figures.ts [NAME]`.
  */
 import type { NodeId, TopicId } from '../../../base/ids.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 
 const indexes = (count: number) => [...Array(count).keys()]
 const rounded = (ms: number) => `${Math.round(ms)} ms`
 
 /** The cost of the requests so far, at S3's prices. */
-const dollarsOf = (ground: Ground) => (ground.count('put') + ground.count('list')) * 5e-6 + ground.count('get') * 4e-7
+const dollarsOf = (ground: DisklessFixture) =>
+  (ground.count('put') + ground.count('list')) * 5e-6 + ground.count('get') * 4e-7
 
 async function acknowledgement(): Promise<string> {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   await ground.createStored('a', 1)
   const appends: Promise<number>[] = []
   for (let i = 0; i < 2000; i++) {
@@ -24,7 +25,7 @@ async function acknowledgement(): Promise<string> {
 }
 
 async function oneProducer(): Promise<string> {
-  using ground = await Ground.start({}, 64 << 20)
+  using ground = await DisklessFixture.start({}, 64 << 20)
   await ground.createStored('a', 1)
   const value = Buffer.alloc(1_000_000)
   const sinceMs = ground.nowMs
@@ -36,7 +37,7 @@ async function oneProducer(): Promise<string> {
 }
 
 async function move(): Promise<string> {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   await ground.createStored('a', 1)
   const pauses: number[] = []
   for (let i = 0; i < 20; i++) {
@@ -55,7 +56,7 @@ async function move(): Promise<string> {
 
 /** Measures the takeover after two of five nodes hang without closing their connections. */
 async function takeover(): Promise<string> {
-  using ground = await Ground.start({ sharedMs: 2000 })
+  using ground = await DisklessFixture.start({ sharedMs: 2000 })
   const { run } = ground
   for (let i = 0; i < 2; i++) await run.add()
   await run.until(() => run.engines.every(engine => engine.quorum().voters.length === 5), 30_000)
@@ -84,7 +85,7 @@ async function takeover(): Promise<string> {
 /** All sizes are a 256th of production's, so 8 MiB stand for 2 GiB. */
 async function requestsPerGb(): Promise<string> {
   const sizes = { journalObjectBytes: 32 << 10, sharedBytes: 512 << 10, objectBytes: 256 << 10, cacheBytes: 32 << 20 }
-  using ground = await Ground.start(sizes)
+  using ground = await DisklessFixture.start(sizes)
   await ground.createStored('a', 1, { 'tidelog.segment.records': '256' })
   ground.requests.length = 0
   const value = Buffer.alloc(4096 - 72)
@@ -101,7 +102,7 @@ async function requestsPerGb(): Promise<string> {
 async function thinPartitions(): Promise<string> {
   const told: string[] = []
   for (const partitions of [3, 1500]) {
-    using ground = await Ground.start({ sharedMs: 5000 })
+    using ground = await DisklessFixture.start({ sharedMs: 5000 })
     await ground.createStored('a', partitions)
     ground.requests.length = 0
     for (let i = 0; i < 3000; i++) {

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import type { Offset } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
-import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-settings.ts'
+import { archiveSettings, type TieringSettings } from '../../../config/tiering-settings.ts'
 import type { AppendOutcome, PartitionStore } from '../../../engine/api/storage.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { SimulatedBucket, StoreRequest } from '../../testing/object-store.ts'
-import type { Wishes } from '../plan.ts'
+import type { ScenarioOptions } from '../plan.ts'
 import { NodesRun } from '../run.ts'
 
 /** Puts take 100 ms at the median and 400 ms at the 99th percentile, gets 40 ms, and both move 100 MB/s. */
@@ -19,12 +19,17 @@ const putSpread = Math.log(4) / 2.326
 const getMs = 40
 const bytesPerMs = 100_000
 
-export class Ground implements Disposable {
+export class DisklessFixture implements Disposable {
   readonly run: NodesRun
   readonly bucket: SimulatedBucket
   readonly requests: StoreRequest[] = []
 
-  private constructor(archive: Partial<ArchiveSettings>, cacheBytes: number, wishes: Wishes, retentionCheckMs: number) {
+  private constructor(
+    archive: Partial<TieringSettings>,
+    cacheBytes: number,
+    wishes: ScenarioOptions,
+    retentionCheckMs: number,
+  ) {
     const flush = { flushRunBytes: 4 << 20, flushRunBytesMax: 8 << 20, flushThinBytes: 65_536, flushIdleMs: 2000 }
     const journal = { journalFileBytes: 1 << 20, journalBytes: 16 * cacheBytes, groupBytesMax: 2 << 20 }
     const rest = { cacheBytes, openFilesMax: 1000, retentionCheckMs, straightBytesMin: 0 }
@@ -42,12 +47,12 @@ export class Ground implements Disposable {
   }
 
   static async start(
-    archive: Partial<ArchiveSettings> = {},
+    archive: Partial<TieringSettings> = {},
     cacheBytes = 4 << 20,
-    wishes: Wishes = {},
+    wishes: ScenarioOptions = {},
     retentionCheckMs = 300_000,
-  ): Promise<Ground> {
-    const ground = new Ground(archive, cacheBytes, wishes, retentionCheckMs)
+  ): Promise<DisklessFixture> {
+    const ground = new DisklessFixture(archive, cacheBytes, wishes, retentionCheckMs)
     await ground.run.begin(true)
     return ground
   }

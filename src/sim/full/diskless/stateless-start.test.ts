@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 import { engineOf } from './testing/steps.ts'
 
 test('a cluster that restarts from its store admits clients within 15 s, though one founder stays away', async () => {
-  using ground = await Ground.start({}, 1 << 20, { isStateless: true })
+  using ground = await DisklessFixture.start({}, 1 << 20, { isStateless: true })
   const { run } = ground
   for (const nodeId of run.nodeIds) run.wipe(nodeId)
   const untilMs = ground.nowMs + 15_000
@@ -17,7 +17,7 @@ test('a cluster that restarts from its store admits clients within 15 s, though 
 })
 
 /** Founder 1 and nodes 4 and 5 are left. */
-async function removeTwoFounders(ground: Ground): Promise<void> {
+async function removeTwoFounders(ground: DisklessFixture): Promise<void> {
   const { run } = ground
   run.addStateless()
   run.addStateless()
@@ -40,7 +40,7 @@ for (const wiped of [
   [4, 5],
 ]) {
   test(`founders that were removed are not needed for a restart after the loss of disks ${wiped}`, async () => {
-    using ground = await Ground.start({}, 1 << 20, { isStateless: true })
+    using ground = await DisklessFixture.start({}, 1 << 20, { isStateless: true })
     const { run } = ground
     await removeTwoFounders(ground)
     for (const nodeId of [1, 4, 5]) run.kill(nodeId)
@@ -52,7 +52,7 @@ for (const wiped of [
 }
 
 test('founders that were removed do not restart the cluster beside the one that is left', async () => {
-  using ground = await Ground.start({}, 1 << 20, { isStateless: true })
+  using ground = await DisklessFixture.start({}, 1 << 20, { isStateless: true })
   const { run } = ground
   await removeTwoFounders(ground)
   const { statelessEra } = engineOf(ground, 1).identity
@@ -66,7 +66,7 @@ test('founders that were removed do not restart the cluster beside the one that 
 })
 
 test('a stateless node without a controller does not advise `cluster recover`', async () => {
-  using ground = await Ground.start({}, 1 << 20, { isStateless: true })
+  using ground = await DisklessFixture.start({}, 1 << 20, { isStateless: true })
   for (const nodeId of [2, 3]) ground.run.kill(nodeId)
   await ground.run.pass(12_000)
   const advice = engineOf(ground, 1).recovery.watch.advice ?? ''

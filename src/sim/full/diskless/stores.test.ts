@@ -8,17 +8,17 @@ import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 import { appendAll, createAt, engineOf, journalOf, openSegment, valuesOf } from './testing/steps.ts'
 
-async function healthAt(ground: Ground, nodeId: number): Promise<string> {
+async function healthAt(ground: DisklessFixture, nodeId: number): Promise<string> {
   const engine = engineOf(ground, nodeId)
   const { status, problems, notes } = await ground.finish(viewCurrentCluster(engine, () => engine.topics(), 10))
   return [status, ...[...problems, ...notes].map(({ code, message }) => `${code}: ${message}`)].join('\n')
 }
 
 /** The next such request never gets a response. Returns whether one came. */
-function loseNext({ bucket }: Ground, kind: string, folder: string, isDone: boolean): () => boolean {
+function loseNext({ bucket }: DisklessFixture, kind: string, folder: string, isDone: boolean): () => boolean {
   const { intercept } = bucket
   bucket.intercept = request => {
     if (request.kind !== kind || !request.key.includes(folder)) return intercept?.(request) ?? null
@@ -29,7 +29,7 @@ function loseNext({ bucket }: Ground, kind: string, folder: string, isDone: bool
 }
 
 test('one request without a response delays an acknowledgement by seconds', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   await ground.createStored('stored', 1)
   await appendAll(ground, 'stored', 'a')
   for (const [kind, folder, isDone] of [
@@ -52,7 +52,7 @@ test('one request without a response delays an acknowledgement by seconds', asyn
 })
 
 test('a start on a store that no longer fences stops stored topics alone, until the store does', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
   await run.createTopic('replicated', 1, {})
@@ -72,7 +72,7 @@ test('a start on a store that no longer fences stops stored topics alone, until 
 })
 
 test('records that retention has deleted leave the store, though nothing is written after them', async () => {
-  using ground = await Ground.start({ sharedMs: 1000, taskIntervalMs: 500, rollMs: 4000 }, 4 << 20, {}, 1000)
+  using ground = await DisklessFixture.start({ sharedMs: 1000, taskIntervalMs: 500, rollMs: 4000 }, 4 << 20, {}, 1000)
   const { run, bucket } = ground
   const short = { 'retention.ms': '8000', 'file.delete.delay.ms': '0' }
   await ground.createStored('stored', 3, short)
@@ -126,7 +126,7 @@ for (const [role, trouble] of [
   ['controller', 'silent'],
 ] as const) {
   test(`a ${role} that alone has lost the store gives way, is named, and gets its share back`, async () => {
-    using ground = await Ground.start()
+    using ground = await DisklessFixture.start()
     const { run, bucket } = ground
     await ground.createStored('stored', 3)
     const controller = engineOf(ground, 1).node.leader as NodeId
@@ -154,7 +154,7 @@ for (const [role, trouble] of [
 }
 
 test('nothing moves while all nodes have lost the store, or as it comes back to one after the other', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
   await appendAll(ground, 'stored', 'a')

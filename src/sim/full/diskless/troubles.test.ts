@@ -8,7 +8,7 @@ import { lacksFenceQuorum } from '../../../engine/recovery/plan.ts'
 import { journalObjectKey } from '../../../objects/keys.ts'
 import { SimulatedBucket } from '../../testing/object-store.ts'
 import { takeBackup } from '../restore.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 import {
   appendAll,
   batchAt,
@@ -22,7 +22,7 @@ import {
 } from './testing/steps.ts'
 
 /** Sealed segments stay in their journal. */
-function holdUploads({ bucket }: Ground): void {
+function holdUploads({ bucket }: DisklessFixture): void {
   const { intercept } = bucket
   bucket.intercept = request =>
     request.kind === 'put' && request.key.includes('/p/')
@@ -30,7 +30,7 @@ function holdUploads({ bucket }: Ground): void {
       : (intercept?.(request) ?? null)
 }
 
-async function problemsAt(ground: Ground, nodeId: number): Promise<string[]> {
+async function problemsAt(ground: DisklessFixture, nodeId: number): Promise<string[]> {
   const engine = engineOf(ground, nodeId)
   const topics = () => [engine.topicByName('stored')].filter(topic => topic !== undefined)
   const { problems } = await ground.finish(viewCurrentCluster(engine, topics, 10))
@@ -38,7 +38,7 @@ async function problemsAt(ground: Ground, nodeId: number): Promise<string[]> {
 }
 
 test('a topic that is being deleted does not hold up the restore of the others in its journal', async () => {
-  using ground = await Ground.start({ sharedMs: 0, taskIntervalMs: 100 })
+  using ground = await DisklessFixture.start({ sharedMs: 0, taskIntervalMs: 100 })
   const { run } = ground
   await createAt(ground, 'deleted', 1 as NodeId)
   await createAt(ground, 'kept', 1 as NodeId)
@@ -60,7 +60,7 @@ test('a topic that is being deleted does not hold up the restore of the others i
 })
 
 test('a corrupt cache copy is no loss: readers retry, and get the records from the journal', async () => {
-  using ground = await Ground.start({ sharedMs: 0 }, 1 << 20)
+  using ground = await DisklessFixture.start({ sharedMs: 0 }, 1 << 20)
   const { run } = ground
   await ground.createStored('stored', 1)
   await appendAll(ground, 'stored', 'ab')
@@ -78,7 +78,7 @@ test('a corrupt cache copy is no loss: readers retry, and get the records from t
 })
 
 test('a cluster is not healthy while records wait for the object store or for a takeover', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
   await appendAll(ground, 'stored', 'ab')
@@ -110,7 +110,7 @@ test('a cluster is not healthy while records wait for the object store or for a 
 })
 
 test('with --accept-data-loss a takeover ends the partition before the missing object, and it takes records again', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
   await appendAll(ground, 'stored', 'abcd')
@@ -128,7 +128,7 @@ test('with --accept-data-loss a takeover ends the partition before the missing o
 })
 
 test('nodes that start from old backups write no shared object, which could replace one of the newer history', async () => {
-  using ground = await Ground.start({ taskIntervalMs: 200 })
+  using ground = await DisklessFixture.start({ taskIntervalMs: 200 })
   const { run, bucket } = ground
   await ground.createStored('stored', 1)
   await appendAll(ground, 'stored', 'ab')
@@ -152,7 +152,7 @@ test('nodes that start from old backups write no shared object, which could repl
 })
 
 test('the replication factor of a stored topic keeps no node from draining, and a recovery gives up none of it', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run } = ground
   const drain = () => {
     const change = { do: 'setNodeState', nodeId: 3 as NodeId, state: 'draining', acceptsDataLoss: false } as const
@@ -172,7 +172,7 @@ test('the replication factor of a stored topic keeps no node from draining, and 
 })
 
 test('a node with another store acknowledges nothing, and takes over no journal', async () => {
-  using ground = await Ground.start()
+  using ground = await DisklessFixture.start()
   const { run, bucket } = ground
   await createAt(ground, 'stored', 2 as NodeId)
   await appendAll(ground, 'stored', 'ab')

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
+import type { TieringSettings } from '../../../config/tiering-settings.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { isSeal } from '../../../objects/keys.ts'
 import type { SimulatedVolume } from '../../testing/volume.ts'
 import { giveVolumes, newVolume, restart } from '../scenarios/volumes.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 import { engineOf } from './testing/steps.ts'
 
-async function onVolumes(context: TestContext, isShared: boolean, settings: Partial<ArchiveSettings> = {}) {
-  const ground = await Ground.start(settings)
+async function onVolumes(context: TestContext, isShared: boolean, settings: Partial<TieringSettings> = {}) {
+  const ground = await DisklessFixture.start(settings)
   context.after(() => ground[Symbol.dispose]())
   const { run } = ground
   await giveVolumes(run, isShared)
@@ -96,7 +96,7 @@ test('nodes without the volume wait and name it; --accept-data-loss gives up onl
 
 for (const kept of [0, 1]) {
   test(`a volume is lost with all disks, and ${kept} records are left: health, the log and the leader epoch say so`, async () => {
-    using ground = await Ground.start(kept === 0 ? {} : { sharedMs: 1000 }, 1 << 20, { isStateless: true })
+    using ground = await DisklessFixture.start(kept === 0 ? {} : { sharedMs: 1000 }, 1 << 20, { isStateless: true })
     const { run } = ground
     await giveVolumes(run, true)
     await ground.createStored('stored', 1)

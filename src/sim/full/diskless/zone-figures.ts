@@ -5,12 +5,12 @@
 
 import { disklessTopic } from '../relay/traffic.ts'
 import { withRelayTraffic } from '../scenarios/zones.ts'
-import { Ground } from './ground.ts'
+import { DisklessFixture } from './ground.ts'
 
 const seconds = Number(process.argv[2] ?? 10)
 const load = { topics: { [disklessTopic]: 12 }, batchBytes: [192 << 10], pauseMs: 220, rackZone: null }
 
-using ground = await Ground.start({}, 32 << 20, { hasZones: true, roles: () => Array(6).fill('both') })
+using ground = await DisklessFixture.start({}, 32 << 20, { hasZones: true, roles: () => Array(6).fill('both') })
 const { run } = ground
 run.links.onBytes = (from, to, bytes) => {
   if (run.machine(from).rack !== run.machine(to).rack) run.count('zones: bytes across', bytes)

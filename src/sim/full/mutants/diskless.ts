@@ -127,8 +127,8 @@ export const disklessMutants = [
   planted(
     'restarts',
     'trusts its cache copies after a start',
-    { file: 'src/cluster/chain-changes.ts', find: '  if (isStored(segment)) return partition\n', replace: '' },
-    { file: 'src/chain/resume.ts', find: ' || isStored(open)) return', replace: ') return' },
+    { file: 'src/cluster/chain-changes.ts', find: '  if (isDiskless(segment)) return partition\n', replace: '' },
+    { file: 'src/chain/resume.ts', find: ' || isDiskless(open)) return', replace: ') return' },
     { file: changes, find: 'node?.isUp === true && node.incarnation === incarnation', replace: 'node?.isUp === true' },
   ),
   planted('wiped', 'condemns shared objects that ranges lie in', {

@@ -49,8 +49,8 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [
       {
         file: 'src/node/stored-copies.ts',
-        find: 'const { cached } = appendToCopy(',
-        replace: 'this.writes.skip(write)\n    const { cached } = appendToCopy(',
+        find: 'const { cached } = appendToReplica(',
+        replace: 'this.writes.skip(write)\n    const { cached } = appendToReplica(',
       },
     ],
   },
@@ -194,7 +194,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [
       {
         file: 'src/cluster/losses.ts',
-        find: "beginLife(metadata, { do: 'beginLife', from: era, era, skippedIds, leaderEpoch })",
+        find: "beginGeneration(metadata, { do: 'beginLife', from: era, era, skippedIds, leaderEpoch })",
         replace: '{ ok: true, value: 0 }',
       },
     ],

@@ -1,9 +1,9 @@
 /** State that the clients of a simulated queue share: the queue's configs, the oracle, and access to the nodes. */
 import type { Prng } from '../../../base/prng.ts'
 import type { Broker } from '../../../broker/broker.ts'
-import type { Door } from '../../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../../broker/gateway/gateway.ts'
 import { KafkaClient, orNull } from '../kafka-client.ts'
-import type { Life } from '../machine.ts'
+import type { NodeIncarnation } from '../machine.ts'
 import type { NodesRun } from '../run.ts'
 import { QueueOracle, type QueueRules, type Stored } from './oracle.ts'
 
@@ -35,7 +35,7 @@ export function drawQueuePlan(prng: Prng): QueuePlan {
   }
 }
 
-export class QueueGround {
+export class QueueContext {
   readonly run: NodesRun
   readonly plan: QueuePlan
   readonly client: KafkaClient
@@ -69,13 +69,13 @@ export class QueueGround {
   }
 
   /** Sends a request to a random node. Resolves to null if the node did not respond. */
-  atAnyNode<T>(what: string, request: (broker: Broker, life: Life) => Promise<T>): Promise<T | null> {
+  atAnyNode<T>(what: string, request: (broker: Broker, life: NodeIncarnation) => Promise<T>): Promise<T | null> {
     const node = this.favorite !== null && this.run.prng.chance(0.5) ? this.favorite : this.client.anyNode()
     return orNull(this.client.visit(node, what, request))
   }
 
   /** Sends a request through a node's gateway, as HTTP and the text protocol do. */
-  throughDoor<T>(what: string, request: (door: Door) => Promise<T>): Promise<T | null> {
+  throughDoor<T>(what: string, request: (door: Gateway) => Promise<T>): Promise<T | null> {
     return this.atAnyNode(what, broker => request(broker.door('User:simulated')))
   }
 

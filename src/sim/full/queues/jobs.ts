@@ -7,8 +7,8 @@ import { setGroupConfigs } from '../../../engine/api/group-configs.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { type Feature, startLimitMs } from '../cluster.ts'
 import type { NodesRun } from '../run.ts'
-import { groupId, jobsTopic, lettersTopic, QueueGround, type QueuePlan } from './ground.ts'
-import { type Action, createJobsTopic, insist, retryLetters } from './operator.ts'
+import { groupId, jobsTopic, lettersTopic, QueueContext, type QueuePlan } from './ground.ts'
+import { type Action, createJobsTopic, retryLetters, retryUntilConfirmed } from './operator.ts'
 import { type Letter, nameOf, type Stored } from './oracle.ts'
 import { addJobs, addJobsInTransactions } from './producers.ts'
 import { consumeShare, work } from './workers.ts'
@@ -18,14 +18,14 @@ const drainLimitMs = 45_000
 const lookMs = 500
 
 export class Jobs implements Feature {
-  readonly ground: QueueGround
+  readonly ground: QueueContext
   readonly #actions: readonly Action[]
   #adding = 0
   #log: readonly Stored[] = []
   #letters: readonly Letter[] = []
 
   constructor(run: NodesRun, plan: QueuePlan, actions: readonly Action[]) {
-    this.ground = new QueueGround(run, plan)
+    this.ground = new QueueContext(run, plan)
     this.#actions = actions
   }
 
@@ -85,7 +85,10 @@ export class Jobs implements Feature {
       'errors.deadletterqueue.copy.record.enable': true,
     }
     const configs = brokerConfigs({})
-    await insist(ground, async storage => (await setGroupConfigs({ storage, configs }, groupId, values)) === null)
+    await retryUntilConfirmed(
+      ground,
+      async storage => (await setGroupConfigs({ storage, configs }, groupId, values)) === null,
+    )
   }
 
   /**

@@ -5,17 +5,17 @@ import { isUndecided } from '../../../engine/api/faults.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { groupKeys, orNull } from '../kafka-client.ts'
-import { groupId, jobsTopic, lettersTopic, type QueueGround } from './ground.ts'
+import { groupId, jobsTopic, lettersTopic, type QueueContext } from './ground.ts'
 import type { Revival } from './oracle.ts'
 
-export type Action = (ground: QueueGround, prng: Prng) => Promise<unknown>
+export type Action = (ground: QueueContext, prng: Prng) => Promise<unknown>
 
 /** How long a failed request may still take effect. */
 const openOutcomeMs = 30_000
 const againMs = 200
 
 /** Resolves to how many records were retried, or null if that is not known. */
-export async function retryLetters(ground: QueueGround): Promise<number | null> {
+export async function retryLetters(ground: QueueContext): Promise<number | null> {
   const ended = beginRevival(ground, 'dead')
   const outcome = await ground.throughDoor('retry', ({ queues }) => queues.retry(groupId))
   ended(outcome?.error === 'NONE')
@@ -25,7 +25,7 @@ export async function retryLetters(ground: QueueGround): Promise<number | null> 
 }
 
 /** Resets the group's start offset in one partition to 0, so that no job is skipped. */
-export async function resetPartition(ground: QueueGround, prng: Prng): Promise<void> {
+export async function resetPartition(ground: QueueContext, prng: Prng): Promise<void> {
   const partitions = [{ partitionIndex: prng.between(0, ground.plan.partitions), startOffset: 0 as Offset }]
   const request = { groupId, topics: [{ topicName: jobsTopic, partitions }] }
   const ended = beginRevival(ground, 'all')
@@ -34,7 +34,7 @@ export async function resetPartition(ground: QueueGround, prng: Prng): Promise<v
   if (response?.errorCode === 0) ground.count('resets')
 }
 
-export async function deleteGroup(ground: QueueGround): Promise<void> {
+export async function deleteGroup(ground: QueueContext): Promise<void> {
   const request = { groupsNames: [groupId] }
   const ended = beginRevival(ground, 'all')
   const response = await orNull(ground.client.coordinator(groupKeys, groupId, apis.deleteGroups, 2, request))
@@ -44,7 +44,7 @@ export async function deleteGroup(ground: QueueGround): Promise<void> {
 }
 
 /** Deletes records as retention does, including records that are locked or still waiting. */
-export async function deleteRecords(ground: QueueGround, prng: Prng): Promise<void> {
+export async function deleteRecords(ground: QueueContext, prng: Prng): Promise<void> {
   const last = ground.oracle.deliveries.at(-1)
   if (last === undefined) return
   const partitions = [
@@ -57,19 +57,22 @@ export async function deleteRecords(ground: QueueGround, prng: Prng): Promise<vo
 }
 
 /** Deletes and recreates the jobs topic. The old topic's dead letters stay. */
-export async function replaceTopic(ground: QueueGround): Promise<void> {
+export async function replaceTopic(ground: QueueContext): Promise<void> {
   const old = ground.run.metadata?.byName.get(jobsTopic)
   await ground.throughDoor('delete the topic', door => door.deleteTopic(jobsTopic))
   // Repeats the deletion until it is confirmed, so that it cannot take effect late, while the queue drains.
-  await insist(ground, async engine => old === undefined || (await engine.deleteTopic(old)) === 'UNKNOWN_TOPIC_ID')
+  await retryUntilConfirmed(
+    ground,
+    async engine => old === undefined || (await engine.deleteTopic(old)) === 'UNKNOWN_TOPIC_ID',
+  )
   await createJobsTopic(ground)
   ground.count('topics replaced')
 }
 
 /** Makes the dead-letter topic reject every batch for a while. */
-export async function refuseLetters(ground: QueueGround, prng: Prng): Promise<void> {
+export async function refuseLetters(ground: QueueContext, prng: Prng): Promise<void> {
   const limit = (bytes: number) =>
-    insist(ground, async engine => {
+    retryUntilConfirmed(ground, async engine => {
       const topic = engine.topicByName(lettersTopic)
       if (topic === undefined) return false
       const configs = new Map(topic.configs).set('max.message.bytes', String(bytes))
@@ -81,17 +84,20 @@ export async function refuseLetters(ground: QueueGround, prng: Prng): Promise<vo
   ground.count('refusals of dead letters')
 }
 
-export function createJobsTopic(ground: QueueGround): Promise<void> {
+export function createJobsTopic(ground: QueueContext): Promise<void> {
   const { partitions, replicas: replicationFactor, topicConfigs } = ground.plan
   const configs = new Map(Object.entries({ 'tidelog.share.delay.enable': 'true', ...topicConfigs }))
-  return insist(ground, async engine => {
+  return retryUntilConfirmed(ground, async engine => {
     const { error } = await engine.createTopic({ name: jobsTopic, partitions, replicationFactor, configs })
     return error === 'NONE' || error === 'TOPIC_ALREADY_EXISTS'
   })
 }
 
 /** Repeats a change of the metadata until a node confirms it. */
-export async function insist(ground: QueueGround, change: (engine: Engine) => Promise<boolean>): Promise<void> {
+export async function retryUntilConfirmed(
+  ground: QueueContext,
+  change: (engine: Engine) => Promise<boolean>,
+): Promise<void> {
   const attempt = async (engine: Engine) => (await engine.catchUp()) && change(engine)
   for (;;) {
     const isDone = await ground.atAnyNode('change', (_broker, { engine }) =>
@@ -109,7 +115,7 @@ export async function insist(ground: QueueGround, change: (engine: Engine) => Pr
  * Tells the oracle that an action which may revive records has begun. Returns a function to call when the request ends,
  * with whether its outcome is known.
  */
-export function beginRevival(ground: QueueGround, of: Revival['of']): (isOver: boolean) => void {
+export function beginRevival(ground: QueueContext, of: Revival['of']): (isOver: boolean) => void {
   const revival = { of, beganMs: ground.nowMs, endedMs: Number.POSITIVE_INFINITY }
   ground.oracle.revivals.push(revival)
   return isOver => {

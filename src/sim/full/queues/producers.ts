@@ -3,15 +3,15 @@ import { gzipSync } from 'node:zlib'
 import type { Prng } from '../../../base/prng.ts'
 import { delayHeader } from '../../../broker/queues/queue-reader.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
-import type { Who } from '../../transactions/ground.ts'
+import type { ProducerIdentity } from '../../transactions/ground.ts'
 import { orNull } from '../kafka-client.ts'
 import { KafkaServer } from '../transactions.ts'
-import { jobsTopic, type QueueGround } from './ground.ts'
+import { jobsTopic, type QueueContext } from './ground.ts'
 
 const transactionTimeoutMs = 2_000
 const gzip = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) } as const
 
-export async function addJobs(ground: QueueGround, prng: Prng): Promise<void> {
+export async function addJobs(ground: QueueContext, prng: Prng): Promise<void> {
   while (!ground.isDraining) {
     const { records } = drawJobs(ground, prng, 0)
     const partition = prng.between(0, ground.plan.partitions)
@@ -22,16 +22,16 @@ export async function addJobs(ground: QueueGround, prng: Prng): Promise<void> {
 }
 
 /** Adds jobs in transactions. Each is committed, aborted, or left open while the producer reinitializes. */
-export async function addJobsInTransactions(ground: QueueGround, prng: Prng): Promise<void> {
+export async function addJobsInTransactions(ground: QueueContext, prng: Prng): Promise<void> {
   const server = new KafkaServer(ground.client)
   const transactionalId = 'adder'
-  let self: Who['self'] | null = null
+  let self: ProducerIdentity['self'] | null = null
   for (; !ground.isDraining; await ground.run.sleep(400 * prng.float())) {
-    const known: Who['self'] | null =
+    const known: ProducerIdentity['self'] | null =
       self ?? identityIn(await orNull(server.init(transactionalId, transactionTimeoutMs)))
     self = null
     if (known === null) continue
-    const who: Who = { transactionalId, self: known, version: 2 }
+    const who: ProducerIdentity = { transactionalId, self: known, version: 2 }
     const { jobs, records } = drawJobs(ground, prng, Number.POSITIVE_INFINITY)
     const batch = buildBatch(records, {
       ...known,
@@ -50,11 +50,11 @@ export async function addJobsInTransactions(ground: QueueGround, prng: Prng): Pr
   }
 }
 
-function identityIn(response: Awaited<ReturnType<KafkaServer['init']>> | null): Who['self'] | null {
+function identityIn(response: Awaited<ReturnType<KafkaServer['init']>> | null): ProducerIdentity['self'] | null {
   return response?.error === 'NONE' ? { producerId: response.producerId, producerEpoch: response.producerEpoch } : null
 }
 
-function drawJobs(ground: QueueGround, prng: Prng, visibleFromMs: number) {
+function drawJobs(ground: QueueContext, prng: Prng, visibleFromMs: number) {
   const needsKeys = ground.plan.topicConfigs['cleanup.policy']?.includes('compact') === true
   const drawn = Array.from({ length: prng.between(1, 5) }, () => {
     const key = needsKeys || prng.chance(0.8) ? `key-${prng.between(0, 8)}` : null

@@ -8,7 +8,7 @@ import { apis } from '../../../wire/api-keys.ts'
 import { batchHeaderBytes, codecMask, readBatchHeader } from '../../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../../wire/records.ts'
 import { orNull } from '../kafka-client.ts'
-import { groupId, jobsTopic, type QueueGround } from './ground.ts'
+import { groupId, jobsTopic, type QueueContext } from './ground.ts'
 import type { Delivery, End } from './oracle.ts'
 
 const againMs = 100
@@ -18,7 +18,7 @@ const shareTypes = { accept: 1, release: 2, reject: 3 } as const
 
 type Lock = Omit<Delivery, 'heldUntilMs' | 'end'>
 
-export async function work(ground: QueueGround, prng: Prng): Promise<void> {
+export async function work(ground: QueueContext, prng: Prng): Promise<void> {
   while (!ground.isOver) {
     while (ground.isResting) await ground.run.sleep(againMs / 5)
     const request = { groupId, topic: jobsTopic, recordsMax: prng.pick([1, 3, 10]), waitMs }
@@ -40,7 +40,7 @@ export async function work(ground: QueueGround, prng: Prng): Promise<void> {
   }
 }
 
-async function handle(ground: QueueGround, prng: Prng, receipt: string, delivery: Delivery): Promise<void> {
+async function handle(ground: QueueContext, prng: Prng, receipt: string, delivery: Delivery): Promise<void> {
   const { lockMs } = ground.plan
   const send = async (type: End['type'] | 'renew', delayMs?: number) => {
     const acknowledgement = { receipt, type, ...(delayMs === undefined ? {} : { delayMs }) }
@@ -69,7 +69,7 @@ async function handle(ground: QueueGround, prng: Prng, receipt: string, delivery
  * Runs a share consumer. Each of its sessions covers one partition at one leader, and ends with a final request or the
  * consumer's death.
  */
-export async function consumeShare(ground: QueueGround, prng: Prng, name: string): Promise<void> {
+export async function consumeShare(ground: QueueContext, prng: Prng, name: string): Promise<void> {
   for (let number = 0; !ground.isOver; number++) {
     const partition = prng.between(0, ground.plan.partitions)
     if (!ground.isResting) await orNull(shareSession(ground, prng, `${name}-${number}`, partition))
@@ -77,7 +77,7 @@ export async function consumeShare(ground: QueueGround, prng: Prng, name: string
   }
 }
 
-async function shareSession(ground: QueueGround, prng: Prng, memberId: string, partition: number): Promise<void> {
+async function shareSession(ground: QueueContext, prng: Prng, memberId: string, partition: number): Promise<void> {
   const { client, run } = ground
   const node = await client.findLeader(jobsTopic, partition)
   const life = run.machines.get(node)?.life
@@ -147,7 +147,7 @@ function recordsIn(bytes: Buffer): KafkaRecord[] {
   return records
 }
 
-function deliver(ground: QueueGround, lock: Lock): Delivery {
+function deliver(ground: QueueContext, lock: Lock): Delivery {
   const delivery = { ...lock, heldUntilMs: lock.askedMs + ground.plan.lockMs, end: null }
   ground.oracle.deliveries.push(delivery)
   ground.count(lock.count === 1 ? 'first deliveries' : 'later deliveries')
@@ -155,18 +155,18 @@ function deliver(ground: QueueGround, lock: Lock): Delivery {
   return delivery
 }
 
-function letGo(ground: QueueGround, delivery: Delivery, type: End['type'], delayMs = ground.plan.backoffMs): End {
+function letGo(ground: QueueContext, delivery: Delivery, type: End['type'], delayMs = ground.plan.backoffMs): End {
   delivery.heldUntilMs = Math.min(delivery.heldUntilMs, ground.nowMs)
   delivery.end = { type, sentMs: ground.nowMs, delayMs, confirmedMs: null }
   return delivery.end
 }
 
-function drawManner({ isDraining }: QueueGround, prng: Prng) {
+function drawManner({ isDraining }: QueueContext, prng: Prng) {
   return isDraining || prng.chance(0.85) ? 'prompt' : prng.pick(['dies', 'stalls', 'renews'] as const)
 }
 
 /** Draws how a worker acknowledges a delivery. Every twelfth job always fails. */
-function drawEnd({ isDraining }: QueueGround, prng: Prng, { job }: Delivery): End['type'] {
+function drawEnd({ isDraining }: QueueContext, prng: Prng, { job }: Delivery): End['type'] {
   if (isDraining) return 'accept'
   if (job.serial % 12 === 5 || prng.chance(0.15)) return 'release'
   return prng.chance(0.08) ? 'reject' : 'accept'

@@ -12,7 +12,7 @@ import { kafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import { makeBatch } from '../../single/batches.ts'
-import { ZoneClient, type ZoneGround } from './zone-client.ts'
+import { ZoneClient, type ZoneContext } from './zone-client.ts'
 
 export const zones = ['a', 'b', 'c']
 export const disklessTopic = 'zoned'
@@ -61,7 +61,7 @@ const backOffMs = 100
 const metadataAgeMs = 2000
 
 export class RelayTraffic {
-  readonly #ground: ZoneGround
+  readonly #ground: ZoneContext
   readonly #load: Load
   readonly #places: readonly Place[]
   readonly #topics: readonly string[]
@@ -74,7 +74,7 @@ export class RelayTraffic {
   #producing = 0
   #state: 'running' | 'draining' | 'over' = 'running'
 
-  constructor(ground: ZoneGround, load: Load) {
+  constructor(ground: ZoneContext, load: Load) {
     this.#ground = ground
     this.#load = load
     this.#firstMs = Math.floor(ground.scheduler.wallMs)

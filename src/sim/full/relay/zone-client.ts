@@ -15,9 +15,9 @@ import { decodeResponse, encodeRequest } from '../../../wire/exchange.ts'
 import { frameLengthBytes } from '../../../wire/frame.ts'
 import type { Body, Draft } from '../../../wire/messages/schema.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
-import { inFull } from '../../single/world.ts'
+import { formatError } from '../../single/world.ts'
 
-interface ServingLife {
+interface ServingIncarnation {
   readonly isOver: boolean
   readonly isServing: boolean
   readonly broker: Broker | null
@@ -25,10 +25,10 @@ interface ServingLife {
 }
 
 /** The parts of a run that the clients need. */
-export interface ZoneGround {
+export interface ZoneContext {
   readonly prng: Prng
   readonly memory: BufferPool
-  readonly machines: ReadonlyMap<number, { readonly rack: string; readonly life: ServingLife | null }>
+  readonly machines: ReadonlyMap<number, { readonly rack: string; readonly life: ServingIncarnation | null }>
   readonly scheduler: { readonly wallMs: number }
   readonly isBroken: boolean
   readonly hasOneAddress: boolean
@@ -41,7 +41,7 @@ export interface ZoneGround {
 export type DescribedPartition = Body<typeof apis.metadata.response>['topics'][number]['partitions'][number]
 
 interface Connection {
-  readonly life: ServingLife
+  readonly life: ServingIncarnation
   readonly context: ConnectionContext
   readonly closed: AbortController
   responded: Promise<unknown>
@@ -52,13 +52,13 @@ const silenceMsMax = 15_000
 
 export class ZoneClient {
   readonly zone: string
-  readonly #ground: ZoneGround
+  readonly #ground: ZoneContext
   readonly #clientId: string
   readonly #prng: Prng
   readonly #connections = new Map<number, Connection>()
   readonly #partitions = new Map<string, DescribedPartition>()
 
-  constructor(ground: ZoneGround, zone: string, clientId: string) {
+  constructor(ground: ZoneContext, zone: string, clientId: string) {
     this.#ground = ground
     this.zone = zone
     this.#clientId = clientId
@@ -104,7 +104,8 @@ export class ZoneClient {
         return copy && decodeResponse(api, version, ropeOf(copy)).body
       },
       error => {
-        if (!(error instanceof ProtocolError) && !connection.life.isOver) ground.broken('request failed', inFull(error))
+        if (!(error instanceof ProtocolError) && !connection.life.isOver)
+          ground.broken('request failed', formatError(error))
         connection.closed.abort()
         return null
       },

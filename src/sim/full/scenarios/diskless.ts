@@ -9,7 +9,7 @@ import type { Metadata, Topic } from '../../../cluster/metadata.ts'
 import { archiveSettings } from '../../../config/tiering-settings.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import {
-  firstMendingNumber,
+  firstRepairNumber,
   isSeal,
   journalFolder,
   parseJournalKey,
@@ -342,7 +342,7 @@ async function nextRewrite(run: NodesRun): Promise<number | null> {
   let left = run.prng.between(1, 4)
   bucketOf(run).intercept = ({ key }) => {
     const name = parsePartitionRef(parsePartitionKey(key)?.object ?? '')
-    if (name !== null && name.number >= firstMendingNumber && --left === 0) found = name.nodeId
+    if (name !== null && name.number >= firstRepairNumber && --left === 0) found = name.nodeId
     return null
   }
   if (await run.until(() => found !== null, 4000)) run.count('rewrites disturbed')

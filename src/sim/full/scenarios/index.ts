@@ -1,6 +1,6 @@
 /** The whole-node scenarios. Those defined here apply each kind of fault alone, and all kinds together. */
 
-import { anyFault, crash, part, slow, stop } from '../faults.ts'
+import { anyFault, crash, partitionNetwork, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { balanceScenarios } from './balance.ts'
 import { busyMetadata } from './busy-metadata.ts'
@@ -37,7 +37,7 @@ const powerLosses: NodesScenario = {
 const partitions: NodesScenario = {
   name: 'nodes-partitions',
   title: 'nodes are cut off from the others, and clients reach them all the same',
-  run: run => again(run, () => part(run)),
+  run: run => again(run, () => partitionNetwork(run)),
 }
 
 const slowDisks: NodesScenario = {

@@ -3,14 +3,21 @@
 import { TidelogError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/ids.ts'
 import { ropeOf } from '../../../base/rope.ts'
-import { isArchived, isGivenUp, isInJournal, isStored, type PartitionId, type Segment } from '../../../chain/segment.ts'
+import {
+  isArchived,
+  isDiskless,
+  isGivenUp,
+  isInJournal,
+  type PartitionId,
+  type Segment,
+} from '../../../chain/segment.ts'
 import { type DepartureRequest, type DepartureResult, drainText } from '../../../engine/api/departures.ts'
 import { topicsFolder } from '../../../log/paths.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { startLimitMs } from '../cluster.ts'
-import { pauseCopies } from '../config-changes.ts'
+import { pauseReplication } from '../config-changes.ts'
 import { anyFault } from '../faults.ts'
 import { Joiner } from '../joiner.ts'
 import { fillDisk, takeDown } from '../operator.ts'
@@ -101,7 +108,7 @@ const cost: NodesScenario = {
 }
 
 async function measureDrain(run: NodesRun, nodeId: number, draining: readonly number[]): Promise<void> {
-  const copies = new Copies(run)
+  const copies = new ReplicaTracker(run)
   const beganMs = run.scheduler.nowMs
   run.spawn(() => send(run, nodeId, 'drain'))
   const watch = async (what: string, isTrue: () => boolean, limitMs: number) => {
@@ -132,7 +139,7 @@ const reboot: NodesScenario = {
     await run.mustBeHealthy(1)
     const nodeId = run.prng.pick(run.nodeIds) as NodeId
     const held = sealedSegments(run).filter(({ segment }) => segment.complete?.includes(nodeId))
-    const copies = new Copies(run)
+    const copies = new ReplicaTracker(run)
     run.kill(nodeId)
     await writeSegments(run, 'history')
     await run.poll(() => Boolean(copies.look()), 1000, rebootMs)
@@ -155,7 +162,7 @@ const paused: NodesScenario = {
   run: async run => {
     await createHistory(run, 'single', 1)
     const [nodeId = 1] = run.prng.pick(sealedSegments(run)).segment.complete ?? []
-    const resume = await pauseCopies(run, 'single')
+    const resume = await pauseReplication(run, 'single')
     await must(run, nodeId, 'drain')
     await run.pass(3000)
     const codes = drainOf(run, nodeId)?.obstacles.map(({ code }) => code)
@@ -444,14 +451,14 @@ function onNoOtherDisk(run: NodesRun, nodeId: number): Sealed[] {
   const disks = [...machines.values()].filter(one => one.nodeId !== nodeId).map(({ files }) => new DiskContents(files))
   return sealedSegments(run).filter(
     ({ partition, segment }) =>
-      !isStored(segment) &&
+      !isDiskless(segment) &&
       !disks.some(disk => disk.has(partition, segment, segment.end as number)) &&
       (bucket === null || !isInStore(bucket, clusterId, partition, segment)),
   )
 }
 
 /** Tracks the sealed segments that are copied to a new replica from now on. Call `look` after every event. */
-class Copies {
+class ReplicaTracker {
   readonly made: { readonly to: NodeId; readonly segment: Segment }[] = []
   /** The replicas of segments that were not in the object store when first seen. */
   readonly outsideStore: { readonly nodeId: NodeId; readonly bytes: number }[] = []

@@ -11,7 +11,7 @@ import type { Engine } from '../../../engine/engine.ts'
 import { decodeResponse, encodeRequest } from '../../../wire/exchange.ts'
 import { frameLengthBytes } from '../../../wire/frame.ts'
 import { startLimitMs } from '../cluster.ts'
-import { type Book, type Entry, Ledger } from '../ledger.ts'
+import { type Entry, Ledger, type PartitionLedger } from '../ledger.ts'
 import { takeBackup } from '../restore.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { retire } from './leaving.ts'
@@ -263,7 +263,7 @@ function whatTheyHave(run: NodesRun, nodeIds: readonly number[]) {
   const { nowMs } = run.scheduler
   return {
     topics: [...newest.metadata.byName.keys()],
-    whyKept({ id }: Book, { offset, atMs }: Entry): string | null {
+    whyKept({ id }: PartitionLedger, { offset, atMs }: Entry): string | null {
       if (atMs > nowMs) return null
       const isIn = (one: (typeof held)[number]) =>
         one.topicId === id.topicId && one.index === id.index && one.base <= offset && offset < one.end
@@ -371,7 +371,7 @@ export async function giveUpLostSegments(run: NodesRun): Promise<void> {
   }
 }
 
-const namesOffset = (text: string, { name }: Book, { offset }: Entry) =>
+const namesOffset = (text: string, { name }: PartitionLedger, { offset }: Entry) =>
   [...text.matchAll(/offsets (\d+) to (\d+) of ([\w-]+)/g)].some(
     ([, from, to, of]) => of === name && Number(from) <= offset && offset <= Number(to),
   )

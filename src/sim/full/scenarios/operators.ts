@@ -3,7 +3,7 @@
  * mixed.
  */
 
-import { changeConfigs, throttleCopies } from '../config-changes.ts'
+import { changeConfigs, throttleReplication } from '../config-changes.ts'
 import { corruptAllReplicas, corruptReplica } from '../corruption.ts'
 import { anyFault, connectLate, cutAroundSeal, stop } from '../faults.ts'
 import { fillDisk, grow, replaceDisks, skewClock } from '../operator.ts'
@@ -23,7 +23,7 @@ const mixed: NodesScenario = {
     'all features together; replaced disks, corrupt replicas, wrong clocks, full disks, config changes and throttles in any order',
   run: run =>
     between(run, 3, () =>
-      run.prng.pick([replaceOne, corruptReplica, skewClock, fillDisk, changeConfigs, throttleCopies])(run),
+      run.prng.pick([replaceOne, corruptReplica, skewClock, fillDisk, changeConfigs, throttleReplication])(run),
     ),
 }
 
@@ -129,7 +129,7 @@ const configs: NodesScenario = {
   title: 'broker configs are changed through several nodes at once, and a disk is replaced under a throttle',
   run: async run => {
     await between(run, 1, () => changeConfigs(run))
-    await between(run, 1, () => throttleCopies(run))
+    await between(run, 1, () => throttleReplication(run))
   },
 }
 

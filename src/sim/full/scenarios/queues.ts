@@ -6,7 +6,7 @@ import { isUndecided } from '../../../engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
-import { drawQueuePlan, jobsTopic, type QueueGround, type QueuePlan } from '../queues/ground.ts'
+import { drawQueuePlan, jobsTopic, type QueueContext, type QueuePlan } from '../queues/ground.ts'
 import { Jobs } from '../queues/jobs.ts'
 import { Members, memberConfigs } from '../queues/members.ts'
 import {
@@ -26,7 +26,7 @@ import { drawTopicConfigs } from '../topics.ts'
 import { storedTuning } from './diskless.ts'
 import { retire } from './leaving.ts'
 
-type Fault = (run: NodesRun, ground: QueueGround) => Promise<void>
+type Fault = (run: NodesRun, ground: QueueContext) => Promise<void>
 
 interface Story {
   readonly faults: readonly Fault[]
@@ -161,7 +161,7 @@ function partitionOf(run: NodesRun, topic: string) {
 }
 
 /** A queue's leader or its coordinator fails while the workers are busy with a backlog. */
-async function hitLeader(run: NodesRun, ground: QueueGround): Promise<void> {
+async function hitLeader(run: NodesRun, ground: QueueContext): Promise<void> {
   const { deliveries } = ground.oracle
   ground.isResting = true
   await run.pass(1500)
@@ -216,7 +216,7 @@ async function wipeDisks(run: NodesRun): Promise<void> {
 }
 
 /** A leader with a slow disk loses power just after a worker has accepted one of its newest jobs. */
-async function loseTail(run: NodesRun, ground: QueueGround): Promise<void> {
+async function loseTail(run: NodesRun, ground: QueueContext): Promise<void> {
   const { deliveries, jobs } = ground.oracle
   const partition = partitionOf(run, jobsTopic)?.partition
   const machine = run.machines.get(partition?.leader ?? -1)
@@ -235,7 +235,7 @@ async function loseTail(run: NodesRun, ground: QueueGround): Promise<void> {
     ground.count('offsets lost', end - (again()?.logEndOffset ?? end))
 }
 
-async function restore(run: NodesRun, ground: QueueGround): Promise<void> {
+async function restore(run: NodesRun, ground: QueueContext): Promise<void> {
   const ended = beginRevival(ground, 'all')
   await restoreFromBackups(run)
   ground.oracle.lettersLostMs = ground.nowMs

@@ -9,7 +9,7 @@ import type { Engine } from '../../../engine/engine.ts'
 import { absentMs } from '../../../engine/stateless/absent-nodes.ts'
 import { silentMs } from '../../../objects/heartbeat.ts'
 import { partitionFolder } from '../../../objects/keys.ts'
-import { foundIn, newestEra } from '../../../objects/store-ownership.ts'
+import { newestEra, parseMetadataListing } from '../../../objects/store-ownership.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'
@@ -193,7 +193,7 @@ async function mustKeepStore(run: NodesRun, era: number, forMs = 25_000): Promis
 }
 
 const storedEra = ({ bucket }: NodesRun) =>
-  newestEra(foundIn([...(bucket?.objects.keys() ?? [])].map(key => ({ key, size: 0 }))))
+  newestEra(parseMetadataListing([...(bucket?.objects.keys() ?? [])].map(key => ({ key, size: 0 }))))
 
 const deletions: NodesScenario = {
   ...stateless,

@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
-import type { ArchiveSettings } from '../../../config/tiering-settings.ts'
+import type { TieringSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather, type SimulatedBucket } from '../../testing/object-store.ts'
 import { anyFault } from '../faults.ts'
 import { disklessTopic, type Load, RelayTraffic, replicatedTopic, zones } from '../relay/traffic.ts'
@@ -16,7 +16,7 @@ const finishLimitMs = 40_000
 /** Lowers `relayObjectBytesMin`, so that even a short run relays batches both directly and through the object store. */
 function zoneTuning(prng: Prng) {
   const tuning = storedTuning(prng)
-  return { ...tuning, archive: { ...(tuning.archive as ArchiveSettings), relayObjectBytesMin: prng.pick([400, 2000]) } }
+  return { ...tuning, archive: { ...(tuning.archive as TieringSettings), relayObjectBytesMin: prng.pick([400, 2000]) } }
 }
 
 const zoned = { storeShare: 1, isUnhurried: true, hasZones: true, transactionTimeoutMs: 4000, tuning: zoneTuning }

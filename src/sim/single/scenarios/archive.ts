@@ -1,11 +1,11 @@
 import type { Prng } from '../../../base/prng.ts'
-import { type ArchiveSettings, archiveSettings } from '../../../config/tiering-settings.ts'
-import { fairWeather, type StoreWeather } from '../../testing/object-store.ts'
-import { ArchiveOracle } from '../archive-oracle.ts'
+import { archiveSettings, type TieringSettings } from '../../../config/tiering-settings.ts'
+import { fairWeather, type StoreFaultRates } from '../../testing/object-store.ts'
+import { TieringOracle } from '../archive-oracle.ts'
 import type { Overrides, Scenario, Simulation } from '../simulation.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'
 import type { TopicPlan } from '../workload.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 
 export const archive: Scenario = {
   name: 'archive',
@@ -14,12 +14,12 @@ export const archive: Scenario = {
   run: async simulation => {
     const { world, prng } = simulation
     world.useStore()
-    const oracle = new ArchiveOracle(world)
+    const oracle = new TieringOracle(world)
     oracle.watch(20)
-    await tell(simulation, {
+    await runCycles(simulation, {
       cycles: prng.between(2, 7),
       ends: ['close', 'kill', 'kill', 'power'],
-      weather: anyStoreWeather,
+      weather: injectStoreFaults,
       whileDown: leaveStoreAway,
       beforeEnd: async () => {
         await readWhileItRots(simulation)
@@ -50,7 +50,7 @@ async function readWhileItRots(simulation: Simulation): Promise<void> {
  * Removes one object. Reads of its records must report an error, and all other reads must succeed. Once the object is
  * back, everything must be readable again.
  */
-async function readWithoutAnObject(simulation: Simulation, oracle: ArchiveOracle): Promise<void> {
+async function readWithoutAnObject(simulation: Simulation, oracle: TieringOracle): Promise<void> {
   const { world, workload, prng } = simulation
   const { bucket } = world
   const plain = new Set(workload.partitions.map(({ key }) => key))
@@ -81,7 +81,7 @@ async function readWithoutAnObject(simulation: Simulation, oracle: ArchiveOracle
  * Checks that no unneeded object stays in the store once the faults have ended. This takes long: puts may arrive late,
  * and the sweep only counts for one round before it deletes.
  */
-async function cleanUp(simulation: Simulation, oracle: ArchiveOracle): Promise<void> {
+async function cleanUp(simulation: Simulation, oracle: TieringOracle): Promise<void> {
   const { world } = simulation
   if (world.process === null) await simulation.startForSure()
   await simulation.rest()
@@ -97,12 +97,12 @@ const cleanMsMax = 600_000
 
 /** Draws sizes and topics as for any run, and enables tiered storage. */
 export function withStore(prng: Prng): Overrides {
-  const tuning = { ...drawTuning(prng.fork()), archive: drawArchive(prng) }
+  const tuning = { ...drawTuning(prng.fork()), archive: drawTiering(prng) }
   const profile = drawProfile(prng.fork(), tuning)
   return { tuning, profile: { ...profile, plans: profile.plans.map(plan => tiered(prng, plan)) } }
 }
 
-function drawArchive(prng: Prng): ArchiveSettings {
+function drawTiering(prng: Prng): TieringSettings {
   return {
     ...archiveSettings,
     taskIntervalMs: prng.pick([5, 50, 300]),
@@ -166,13 +166,13 @@ function leaveStoreAway(simulation: Simulation): void {
 const pickTrouble = (prng: Prng) => prng.pick(['STORE_BUSY', 'STORE_DENIED', 'STORE_UNFIT', 'silent'] as const)
 
 /** Draws the store's faults, usually one kind at a time, so that the run makes progress under each. */
-export function anyStoreWeather(simulation: Simulation): void {
+export function injectStoreFaults(simulation: Simulation): void {
   const { world, prng } = simulation
   const { bucket } = world
   if (bucket === null) return
   bucket.heal()
   const often = prng.pick([0.02, 0.2])
-  const kinds: readonly Partial<StoreWeather>[] = [
+  const kinds: readonly Partial<StoreFaultRates>[] = [
     {},
     { busy: often },
     { answerLost: often },

@@ -1,4 +1,4 @@
-import type { BackupFile, Moment } from '../../../backup/backups.ts'
+import type { BackupFile, BackupSnapshot } from '../../../backup/backups.ts'
 import { keptFolder } from '../../../backup/keeping-disk.ts'
 import { check } from '../checker.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
@@ -87,7 +87,7 @@ async function takeBackup(simulation: Simulation): Promise<Taken | null> {
 }
 
 /** Copies the backup's files in random order, with pauses, while the node keeps running. */
-async function copyAll({ world, prng }: Simulation, process: Process, moment: Moment) {
+async function copyAll({ world, prng }: Simulation, process: Process, moment: BackupSnapshot) {
   const files = new Map<string, Buffer>()
   const left = moment.files.map((known, file) => ({ known, file, position: 0, chunks: [] as Buffer[] }))
   while (left.length > 0) {

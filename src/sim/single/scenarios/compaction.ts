@@ -1,7 +1,7 @@
 import type { Prng } from '../../../base/prng.ts'
 import { archiveSettings } from '../../../config/tiering-settings.ts'
-import { ArchiveOracle } from '../archive-oracle.ts'
-import { CompactionOracle, type CompactionPlan, type TableGround } from '../compaction-oracle.ts'
+import { TieringOracle } from '../archive-oracle.ts'
+import { CompactionOracle, type CompactionOracleDeps, type CompactionPlan } from '../compaction-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import type { World } from '../world.ts'
 import { endLater } from './cycles.ts'
@@ -73,12 +73,12 @@ export const storedCompaction: Scenario = {
     const { world } = simulation
     world.useStore()
     if (world.bucket !== null) world.bucket.latencyMs = [0.2, 3]
-    new ArchiveOracle(world).watch(20)
+    new TieringOracle(world).watch(20)
     return compaction.run(simulation)
   },
 }
 
-function groundOf(world: World, topic: string): TableGround {
+function groundOf(world: World, topic: string): CompactionOracleDeps {
   return {
     hasOthers: false,
     get wallMs() {

@@ -24,7 +24,7 @@ export interface Story {
 }
 
 /** Runs the cycles and then checks everything. */
-export async function tell(simulation: Simulation, story: Story): Promise<void> {
+export async function runCycles(simulation: Simulation, story: Story): Promise<void> {
   const { world, prng } = simulation
   await simulation.startForSure()
   simulation.workload.setDoors(true)

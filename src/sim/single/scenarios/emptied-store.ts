@@ -1,6 +1,6 @@
 import { parsePartitionKey } from '../../../objects/keys.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'
-import { ArchiveOracle } from '../archive-oracle.ts'
+import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { startWithoutWrites, withStore } from './archive.ts'
 
@@ -13,7 +13,7 @@ export const emptiedStore: Scenario = {
     const { world, workload, prng } = simulation
     const bucket = world.useStore()
     bucket.latencyMs = [0.1, 0.5]
-    const oracle = new ArchiveOracle(world)
+    const oracle = new TieringOracle(world)
     await simulation.startForSure()
     workload.setDoors(true)
     await simulation.populate()
@@ -41,7 +41,7 @@ const decidedMs = 100
 /** Time for a running node to upload a metadata snapshot, which makes it check the store. */
 const noticedMs = 1000
 
-async function goOnWithout(simulation: Simulation, bucket: SimulatedBucket, oracle: ArchiveOracle): Promise<void> {
+async function goOnWithout(simulation: Simulation, bucket: SimulatedBucket, oracle: TieringOracle): Promise<void> {
   const { world, prng } = simulation
   const gone = () => oracle.objects().filter(({ key }) => bucket.lost.has(key))
   // The oracle learns the cluster id from the store.

@@ -1,5 +1,5 @@
 import type { Scenario } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { failOneSync } from './weather.ts'
 
 export const failedSync: Scenario = {
@@ -7,7 +7,7 @@ export const failedSync: Scenario = {
   title:
     'A sync fails: the process ends without another acknowledgement. The next one finds pages in the cache that never reached the disk, and may lose power.',
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(2, 6),
       ends: ['kill', 'power', 'power'],
       weather: failOneSync,

@@ -1,5 +1,5 @@
 import type { Scenario } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { fillDisk, refuseSome, refuseSyncs, startFull } from './weather.ts'
 
 export const fullDisk: Scenario = {
@@ -7,7 +7,7 @@ export const fullDisk: Scenario = {
   title:
     'The disk fills up under load, and says so at a write or only at a sync; when there is room again writing goes on by itself.',
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(2, 5),
       ends: ['close', 'kill', 'power'],
       whileDown: story => {

@@ -1,6 +1,6 @@
 import type { Scenario } from '../simulation.ts'
 import { drawGroups } from '../tuning.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { failOneSync, fillDisk, refuseSome, refuseSyncs, slowDown } from './weather.ts'
 
 export const groups: Scenario = {
@@ -20,7 +20,7 @@ export const groups: Scenario = {
     },
   }),
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(3, 8),
       ends: ['close', 'kill', 'kill', 'power', 'power'],
       powerWhileDown: 0.1,

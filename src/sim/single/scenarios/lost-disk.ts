@@ -1,12 +1,12 @@
 import { archivedEnd, partitionKey } from '../../../chain/segment.ts'
 import type { Metadata } from '../../../cluster/metadata.ts'
 import { fairWeather } from '../../testing/object-store.ts'
-import { ArchiveOracle } from '../archive-oracle.ts'
+import { TieringOracle } from '../archive-oracle.ts'
 import { readBatches, type StoredBatch } from '../batches.ts'
 import { logStarts } from '../leftovers.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import type { Partition } from '../workload.ts'
-import { anyStoreWeather, withStore } from './archive.ts'
+import { injectStoreFaults, withStore } from './archive.ts'
 
 /** The contents of a partition at the time of one read. */
 interface Contents {
@@ -27,12 +27,12 @@ export const lostDisk: Scenario = {
 export async function loseDisks(simulation: Simulation, meanwhile: (() => () => Promise<void>) | null): Promise<void> {
   const { world, workload, prng } = simulation
   world.useStore()
-  const oracle = new ArchiveOracle(world)
+  const oracle = new TieringOracle(world)
   oracle.watch(20)
   await simulation.startForSure()
   workload.setDoors(true)
   await simulation.populate()
-  anyStoreWeather(simulation)
+  injectStoreFaults(simulation)
   await world.run(prng.between(100, 3000))
   simulation.heal()
   await simulation.rest()
@@ -48,7 +48,7 @@ export async function loseDisks(simulation: Simulation, meanwhile: (() => () => 
 /** Loses the disk once and checks the restore. `lives` holds the contents before each earlier loss. */
 async function loseDisk(
   simulation: Simulation,
-  oracle: ArchiveOracle,
+  oracle: TieringOracle,
   lives: Contents[][],
   meanwhile: (() => () => Promise<void>) | null,
 ): Promise<void> {
@@ -58,7 +58,7 @@ async function loseDisk(
   await world.run(prng.pick([0, 100, 2000]))
   const before = await simulation.until(contents(simulation), 120_000)
   if (before === undefined) return
-  anyStoreWeather(simulation)
+  injectStoreFaults(simulation)
   await world.run(prng.pick([0, 10, 500]))
   const { process } = world
   if (process === null) return

@@ -1,5 +1,5 @@
 import type { Scenario, Simulation } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { breakSome, failOneSync, fillDisk, refuseSome, refuseSyncs, slowDown } from './weather.ts'
 
 export const mixed: Scenario = {
@@ -7,7 +7,7 @@ export const mixed: Scenario = {
   title:
     'Clients of all kinds, clean stops, kills and power losses, and now and then a disk that is full, slow or broken.',
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(2, 6),
       ends: ['close', 'kill', 'kill', 'power', 'power'],
       powerWhileDown: 0.1,

@@ -1,8 +1,8 @@
 import { parseMetadataKey } from '../../../objects/keys.ts'
-import { ArchiveOracle } from '../archive-oracle.ts'
+import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
-import { anyStoreWeather, startWithoutWrites, withStore } from './archive.ts'
-import { restoreElsewhere } from './two-restores.ts'
+import { injectStoreFaults, startWithoutWrites, withStore } from './archive.ts'
+import { restoreOnOtherDisk } from './two-restores.ts'
 
 export const oldNode: Scenario = {
   name: 'old-node',
@@ -12,16 +12,16 @@ export const oldNode: Scenario = {
   run: async simulation => {
     const { world, workload, prng } = simulation
     const bucket = world.useStore()
-    const oracle = new ArchiveOracle(world)
+    const oracle = new TieringOracle(world)
     oracle.watch(20)
     await simulation.startForSure()
     workload.setDoors(true)
     await simulation.populate()
     await world.run(60_000, () => oracle.newestCopy() !== null)
     await world.run(prng.between(100, 2000))
-    if (prng.chance(0.5)) anyStoreWeather(simulation)
+    if (prng.chance(0.5)) injectStoreFaults(simulation)
     simulation.later(prng.between(500, 3000), () => simulation.heal())
-    const restores = Array.from({ length: prng.between(1, 3) }, () => restoreElsewhere(simulation))
+    const restores = Array.from({ length: prng.between(1, 3) }, () => restoreOnOtherDisk(simulation))
     const heirs = (await simulation.until(Promise.all(restores), 120_000))?.filter(heir => heir !== null)
     if (heirs === undefined) return world.broken('stuck', 'a restore beside a node that lives does not end')
     if (new Set(heirs.map(({ era }) => era)).size < heirs.length) world.broken('two truths', 'two disks have one era')

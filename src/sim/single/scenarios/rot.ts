@@ -2,14 +2,14 @@
 import type { Prng } from '../../../base/prng.ts'
 import type { FileNode } from '../../testing/file-system.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 
 export const rot: Scenario = {
   name: 'rot',
   title:
     'Bits flip in files, while the node is down and while it runs, and files are cut or go missing: damage is reported, never served and never dropped silently.',
   run: async simulation => {
-    await tell(simulation, {
+    await runCycles(simulation, {
       cycles: simulation.prng.between(2, 5),
       ends: ['close', 'kill', 'power'],
       whileDown: damageSome,

@@ -1,5 +1,5 @@
 import type { Scenario } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 
 export const shortJournal: Scenario = {
   name: 'short-journal',
@@ -36,7 +36,7 @@ export const shortJournal: Scenario = {
     }
   },
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(1, 4),
       ends: ['close', 'kill', 'power'],
       weather: story => {

@@ -1,9 +1,9 @@
 import { archiveSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather } from '../../testing/object-store.ts'
-import { ArchiveOracle } from '../archive-oracle.ts'
+import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { groups } from './groups.ts'
 
 export const stored: Scenario = {
@@ -26,8 +26,8 @@ export const stored: Scenario = {
     const { world, prng } = simulation
     world.useStore()
     if (world.bucket !== null) world.bucket.latencyMs = [0.2, 3]
-    new ArchiveOracle(world).watch(20)
-    return tell(simulation, {
+    new TieringOracle(world).watch(20)
+    return runCycles(simulation, {
       cycles: prng.between(2, 7),
       ends: ['close', 'kill', 'kill', 'power'],
       weather: () => {

@@ -1,5 +1,5 @@
 import type { Scenario } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { failOneSync, fillDisk, refuseSome, slowDown } from './weather.ts'
 
 export const text: Scenario = {
@@ -25,7 +25,7 @@ export const text: Scenario = {
     },
   }),
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(3, 8),
       ends: ['close', 'kill', 'kill', 'power', 'power'],
       powerWhileDown: 0.1,

@@ -1,5 +1,5 @@
 import type { Scenario } from '../simulation.ts'
-import { tell } from './cycles.ts'
+import { runCycles } from './cycles.ts'
 import { failOneSync, fillDisk, refuseSome, refuseSyncs, slowDown } from './weather.ts'
 
 export const transactions: Scenario = {
@@ -30,7 +30,7 @@ export const transactions: Scenario = {
     },
   }),
   run: simulation =>
-    tell(simulation, {
+    runCycles(simulation, {
       cycles: simulation.prng.between(3, 8),
       ends: ['close', 'kill', 'kill', 'power', 'power'],
       powerWhileDown: 0.1,

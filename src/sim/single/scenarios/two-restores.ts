@@ -4,7 +4,7 @@ import { loadIdentity } from '../../../cluster/identity.ts'
 import type { Metadata } from '../../../cluster/metadata.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../../cluster/snapshot.ts'
 import { loadWhole } from '../../../log/whole-file.ts'
-import { foundIn, type Own, standingOf } from '../../../objects/store-ownership.ts'
+import { type OwnState, parseMetadataListing, storeOwnershipOf } from '../../../objects/store-ownership.ts'
 import { MemoryDisk } from '../../testing/disk.ts'
 import { restoreEmptyDisk } from '../restoring.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
@@ -23,7 +23,7 @@ export const twoRestores: Scenario = {
  */
 function beginRival(simulation: Simulation): () => Promise<void> {
   const { world } = simulation
-  const restoring = restoreElsewhere(simulation)
+  const restoring = restoreOnOtherDisk(simulation)
   return async () => {
     const rival = await simulation.until(restoring, 120_000)
     if (rival === undefined) world.broken('stuck', 'a second restore does not end')
@@ -39,7 +39,7 @@ function beginRival(simulation: Simulation): () => Promise<void> {
  * After a short delay, restores the cluster onto a disk that no simulated process uses. Resolves to the restored
  * metadata, or to null if the restore gives up.
  */
-export function restoreElsewhere({ world, prng }: Simulation): Promise<Metadata | null> {
+export function restoreOnOtherDisk({ world, prng }: Simulation): Promise<Metadata | null> {
   const disk = new MemoryDisk()
   const clock = world.scheduler.clock(() => true)
   const random = new Prng(prng.uint32())
@@ -67,7 +67,7 @@ async function metadataOn(disk: MemoryDisk): Promise<Metadata | null> {
 /** Checks that the node with the lower era would find, at its next check, that it must not touch the store. */
 function judgeOlder({ world }: Simulation, era: number): void {
   const keys = [...(world.bucket?.objects.keys() ?? [])].filter(key => key.includes('/m/')).sort()
-  const found = foundIn(keys.map(key => ({ key, size: 0 })))
+  const found = parseMetadataListing(keys.map(key => ({ key, size: 0 })))
   const claim = found.claims.find(one => one.era === era)
   const own = {
     era,
@@ -75,7 +75,12 @@ function judgeOlder({ world }: Simulation, era: number): void {
     applied: null,
     isOlder: false,
     isFirst: false,
-  } as const satisfies Partial<Own>
-  const standing = standingOf(found, { ...own, hasObjects: true, nodeId: 1 as Own['nodeId'], incarnation: 1 })
+  } as const satisfies Partial<OwnState>
+  const standing = storeOwnershipOf(found, {
+    ...own,
+    hasObjects: true,
+    nodeId: 1 as OwnState['nodeId'],
+    incarnation: 1,
+  })
   if (standing.kind !== 'stopped') world.broken('two truths', `era ${era} goes on beside a later one`)
 }

@@ -2,8 +2,8 @@
 
 import type { GroupNews } from '../../../../engine/api/events.ts'
 import type { GroupRecord, StoredGroup } from '../../model/group-record.ts'
-import type { JoinAnswer, LeaveAnswer, SyncAnswer } from '../../model/requests.ts'
-import type { GroupAnswer, GroupEffect } from '../events.ts'
+import type { JoinResult, LeaveResult, SyncResult } from '../../model/requests.ts'
+import type { GroupEffect, GroupResponse } from '../events.ts'
 
 /** News are told to nobody who waits; they have a test of their own. */
 export function effectText(effect: GroupEffect): string[] {
@@ -31,7 +31,7 @@ export function newsText(news: GroupNews): string {
   }
 }
 
-export function answerText(answer: GroupAnswer): string {
+export function answerText(answer: GroupResponse): string {
   if ('generation' in answer) return joinText(answer)
   if ('assignment' in answer) return syncText(answer)
   if ('errors' in answer) return answer.errors.join(' ')
@@ -41,7 +41,7 @@ export function answerText(answer: GroupAnswer): string {
   return answer.error
 }
 
-function joinText(answer: JoinAnswer): string {
+function joinText(answer: JoinResult): string {
   const words: string[] = [answer.error]
   words.push(answer.memberId === '' ? 'no id' : answer.memberId)
   if (answer.generation >= 0) words.push(`gen=${answer.generation}`)
@@ -52,17 +52,17 @@ function joinText(answer: JoinAnswer): string {
   return words.join(' ')
 }
 
-function memberText({ memberId, instanceId, metadata }: JoinAnswer['members'][number]): string {
+function memberText({ memberId, instanceId, metadata }: JoinResult['members'][number]): string {
   const name = instanceId === null ? memberId : `${memberId}/${instanceId}`
   return `${name}(${metadataText(metadata)})`
 }
 
-function syncText(answer: SyncAnswer): string {
+function syncText(answer: SyncResult): string {
   if (answer.error !== 'NONE') return answer.error
   return `NONE ${answer.protocolType}/${answer.protocol} [${textOf(answer.assignment)}]`
 }
 
-function leaveText({ error, members }: LeaveAnswer): string {
+function leaveText({ error, members }: LeaveResult): string {
   const each = members.map(member => `${identityText(member.memberId, member.instanceId)}=${member.error}`)
   return [error, ...each].join(' ')
 }

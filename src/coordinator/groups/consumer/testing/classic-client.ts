@@ -4,8 +4,8 @@ import { flattenRope } from '../../../../base/rope.ts'
 import type { KafkaErrorName } from '../../../../wire/kafka-errors.ts'
 import { WireWriter } from '../../../../wire/writer.ts'
 import { type AssignedTopic, consumerAssignment, encodeConsumerAssignment } from '../../model/assignment.ts'
-import type { JoinAnswer, SyncAnswer, SyncRequest } from '../../model/requests.ts'
-import type { Happening } from '../../shard.ts'
+import type { JoinResult, SyncRequest, SyncResult } from '../../model/requests.ts'
+import type { UntimedGroupEvent } from '../../shard.ts'
 import { encodeSubscription, readSubscription } from '../classic-formats.ts'
 import { type ConsumerWorld, parse, rebalanceTimeoutMs } from './world.ts'
 
@@ -51,7 +51,7 @@ export class ClassicClient {
       this.#join()
     } else if (this.next === 'sync') {
       const sync = { ...sender, protocolType: 'consumer', protocol: 'own', assignments: this.#assignments }
-      this.#ask<SyncAnswer>(
+      this.#ask<SyncResult>(
         request => ({ do: 'sync', request, sync }),
         ({ assignment }) => this.#takeOver(assignment),
       )
@@ -91,7 +91,7 @@ export class ClassicClient {
       ...{ sessionTimeoutMs: 30_000, rebalanceTimeoutMs, requiresKnownMember, supportsSkippingAssignment: false },
       ...{ protocolType: 'consumer', protocols: [{ name: 'own', metadata }] },
     }
-    this.#ask<JoinAnswer>(
+    this.#ask<JoinResult>(
       request => ({ do: 'join', request, join, uuid: uuid() }),
       joined => {
         assert.equal(joined.protocol, 'own')
@@ -103,7 +103,7 @@ export class ClassicClient {
     )
   }
 
-  #ask<R>(happening: (request: number) => Happening, onSuccess: (response: R) => void): void {
+  #ask<R>(happening: (request: number) => UntimedGroupEvent, onSuccess: (response: R) => void): void {
     const { next } = this
     this.isWaiting = true
     this.#world.ask<R & { error: KafkaErrorName; memberId?: string }>(happening, response => {
@@ -142,7 +142,7 @@ export class ClassicClient {
   }
 
   /** As the leader of a classic group. A partition that another member still owns goes to nobody in this generation. */
-  #assign(members: JoinAnswer['members']): SyncRequest['assignments'] {
+  #assign(members: JoinResult['members']): SyncRequest['assignments'] {
     const all = members.map(({ memberId, metadata }) => {
       const { topicNames, owned } = readSubscription(metadata)!
       return { memberId, topicNames, owned: this.#partitionsOf(owned), given: [] as string[] }

@@ -11,7 +11,7 @@ import type { ConsumerGroupHeartbeatResponse } from '../../../../wire/messages/c
 import type { Group } from '../../classic/state.ts'
 import { eachPartition } from '../../heartbeat/assignment.ts'
 import { isRefused, type Refused } from '../../model/membership.ts'
-import type { CommitAnswer } from '../../model/requests.ts'
+import type { OffsetCommitResult } from '../../model/requests.ts'
 import type { ConsumerGroup } from '../protocol.ts'
 import { ClassicClient } from './classic-client.ts'
 import { ConsumerWorld, parse, rebalanceTimeoutMs } from './world.ts'
@@ -275,7 +275,7 @@ class Walker {
   #commit(client: Client | ClassicClient): void {
     const [partitions, offset] = [[...client.owned], ++this.#ids]
     const commit = this.#world.commitOf(client, partitions, offset)
-    this.#world.ask<CommitAnswer>(
+    this.#world.ask<OffsetCommitResult>(
       request => ({ do: 'commit', request, commit }),
       ({ errors }) => {
         for (const [i, partition] of partitions.entries())

@@ -19,7 +19,7 @@ import { type Group, groupDefaults, newGroup } from '../../classic/state.ts'
 import type { GroupRecord } from '../../model/group-record.ts'
 import type { Refused } from '../../model/membership.ts'
 import type { CommitRequest } from '../../model/requests.ts'
-import { type Happening, loadRecord } from '../../shard.ts'
+import { loadRecord, type UntimedGroupEvent } from '../../shard.ts'
 import { type ConsumerGroup, newConsumerGroup } from '../protocol.ts'
 import { heartbeat } from '../requests.ts'
 import type { TopicFacts, Topics } from '../subscriptions.ts'
@@ -81,7 +81,7 @@ export class ConsumerWorld implements Topics {
     this.#topics = length === 0 ? others : [...others, { id, name, partitions: { length } }]
   }
 
-  ask<R>(happening: (request: number) => Happening, onResponse: (response: R) => void): void {
+  ask<R>(happening: (request: number) => UntimedGroupEvent, onResponse: (response: R) => void): void {
     const request = ++this.#requests
     this.#waiting.set(request, onResponse)
     this.#step(happening(request))
@@ -185,7 +185,7 @@ export class ConsumerWorld implements Topics {
     return group
   }
 
-  #step(happening: Happening): void {
+  #step(happening: UntimedGroupEvent): void {
     const effects = stepGroup(this.whole, { at: this.#at, ...happening } as GroupEvent)
     for (const effect of effects) {
       if (effect.do === 'write') this.#writes.push(effect)

@@ -1,6 +1,6 @@
 /** One group of any kind with its clock and its log, for tests. Writes are under way until the test ends them. */
 import assert from 'node:assert/strict'
-import type { Farewell, GroupNews } from '../../../../engine/api/events.ts'
+import type { GroupNews, MemberRemovalReason } from '../../../../engine/api/events.ts'
 import type { KafkaErrorName } from '../../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../../model/group-record.ts'
 import type { Membership, Pending, Refused, Step } from '../../model/membership.ts'
@@ -9,7 +9,7 @@ export class DrivenGroup<M extends Membership, R> {
   readonly log: KindRecord[] = []
   readonly news: GroupNews[] = []
   group: M
-  onGone: (memberId: string, why: Farewell) => void = () => {}
+  onGone: (memberId: string, why: MemberRemovalReason) => void = () => {}
   readonly #create: (driven: DrivenGroup<M, R>) => M
   readonly #waiting = new Map<number, (response: R | Refused) => void>()
   #writes: { readonly records: readonly KindRecord[]; readonly done: Parameters<Step['write']>[1] }[] = []

@@ -9,27 +9,28 @@ import type { Engine } from '../../../../engine/engine.ts'
 import { restoreDisk } from '../../../../objects/restore/restoring.ts'
 import { MemoryDisk } from '../../../testing/disk.ts'
 import { FileSystem } from '../../../testing/file-system.ts'
-import type { Ground } from '../ground.ts'
+import type { DisklessFixture } from '../ground.ts'
 
-export const journalOf = ({ run }: Ground) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
+export const journalOf = ({ run }: DisklessFixture) =>
+  [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 
-export const engineOf = ({ run }: Ground, nodeId: number) => run.machine(nodeId).life?.engine as Engine
+export const engineOf = ({ run }: DisklessFixture, nodeId: number) => run.machine(nodeId).life?.engine as Engine
 
-export const openSegment = ({ run }: Ground, topic: string) =>
+export const openSegment = ({ run }: DisklessFixture, topic: string) =>
   run.metadata?.topicNamed(topic)?.partitions[0]?.chain.at(-1)
 
-export async function appendAll(ground: Ground, topic: string, letters: string): Promise<void> {
+export async function appendAll(ground: DisklessFixture, topic: string, letters: string): Promise<void> {
   for (const letter of letters) await ground.finish(ground.append(topic, 0, `<${letter}>`))
 }
 
 /** Creates a single-partition topic with `tidelog.flush=store`, whose writer is `nodeId`. */
-export async function createAt(ground: Ground, name: string, nodeId: NodeId): Promise<void> {
+export async function createAt(ground: DisklessFixture, name: string, nodeId: NodeId): Promise<void> {
   const spec = { name, partitions: 1, replicationFactor: 1, configs: new Map([['tidelog.flush', 'store']]) }
   const created = await ground.finish(engineOf(ground, nodeId).createTopic({ ...spec, assignments: [[nodeId]] }))
   assert.equal(created.error, 'NONE')
 }
 
-export async function setFlush(ground: Ground, name: string, flush: string): Promise<void> {
+export async function setFlush(ground: DisklessFixture, name: string, flush: string): Promise<void> {
   const topic = ground.run.metadata?.topicNamed(name)
   assert.ok(topic !== undefined)
   const configs = new Map(topic.configs).set('tidelog.flush', flush)
@@ -38,7 +39,7 @@ export async function setFlush(ground: Ground, name: string, flush: string): Pro
 }
 
 /** Restores the cluster from the object store onto a new disk, while the old nodes keep running. */
-export async function restore(ground: Ground) {
+export async function restore(ground: DisklessFixture) {
   const { run, bucket } = ground
   const files = new FileSystem()
   const disk = new MemoryDisk({ files, prng: run.prng.fork() })
@@ -55,7 +56,7 @@ export async function restore(ground: Ground) {
   return { topics, start }
 }
 
-export function batchAt(ground: Ground, topic: string, from: number): Promise<ReadOutcome | undefined> {
+export function batchAt(ground: DisklessFixture, topic: string, from: number): Promise<ReadOutcome | undefined> {
   const request = { from: from as Offset, bytesMax: 1, minOne: true }
   return ground.finish(Promise.resolve(ground.partition(topic)?.read(request)))
 }
@@ -66,7 +67,7 @@ const readAttemptsMax = 60
  * Returns one character for each offset: the letter of a value like `<a>`, or a question mark. Retries failed reads as
  * a consumer does.
  */
-export async function valuesOf(ground: Ground, topic: string): Promise<string> {
+export async function valuesOf(ground: DisklessFixture, topic: string): Promise<string> {
   await ground.run.until(() => ground.partition(topic) !== undefined, 60_000)
   const end = ground.partition(topic)?.highWatermark ?? 0
   let text = ''
